@@ -203,6 +203,22 @@ tests:
           - { labels: '{alertname="GossipFollowerBehind",instance="a"}', value: 1 }
           - { labels: '{alertname="GossipFollowerBehind",instance="b"}', value: 1 }
 
+  - name: a history that its disk limits fires until there is room
+    interval: 1m
+    input_series:
+      - series: gossip_is_history_limited_by_disk{job="gossip",instance="a"}
+        values: 1x7 0x5
+      - series: gossip_is_history_limited_by_disk{job="gossip",instance="b"}
+        values: 0x12
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="GossipHistoryShort",instance="a"}', value: 1 }
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+
   - name: one refused post fires however the counter begins
     interval: 1m
     input_series:

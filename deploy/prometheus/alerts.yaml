@@ -67,6 +67,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slower than the stream"
 
+      - alert: GossipHistoryShort
+        expr: gossip_is_history_limited_by_disk == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} keeps its history below --history-bytes-max"
+
       # The second line is for a history that is full after a few minutes.
       - alert: GossipFollowerBehind
         expr: |

@@ -540,7 +540,11 @@ impl Runtime {
     /// Logs the node's notices and gaps. Notices also go to `on_notice`, and gaps to subscribers.
     fn report_warnings(&mut self, now: Now, on_notice: &mut dyn FnMut(Wall, Notice)) {
         while let Some(notice) = self.node.next_notice() {
-            tracing::warn!("the node {notice}");
+            if matches!(&notice, Notice::HistoryWait(wait) if wait.is_routine()) {
+                tracing::info!("the node {notice}");
+            } else {
+                tracing::warn!("the node {notice}");
+            }
             on_notice(now.wall, notice);
         }
         while let Some(gap) = self.node.next_gap() {

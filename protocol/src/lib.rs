@@ -173,8 +173,11 @@ mod aggregation;
 /// What a driver needs to keep history on disk. Not a stable API.
 #[doc(hidden)]
 pub mod history {
-    pub use crate::broadcast::history::{Block, LoadError, Run, Runs, Segments, pack, unpack};
+    pub use crate::broadcast::history::{
+        Block, HistorySize, LoadError, Run, Runs, Segments, pack, unpack,
+    };
     pub use crate::broadcast::{Fetched, PageJob};
+    pub use crate::report::HistoryWait;
     pub use crate::report::history::FollowerLag;
 }
 mod broadcast;

@@ -161,7 +161,9 @@ pub(crate) enum Linkage {
 pub(crate) enum Departure {
     /// A verdict that takes effect at this time.
     Failed(Monotonic),
-    /// It has left, or was replaced or forgotten.
+    /// It stopped cleanly at this time.
+    Left(Monotonic),
+    /// It was replaced or forgotten.
     Ended,
 }
 
@@ -255,13 +257,14 @@ impl MemberTable {
 
     pub(crate) fn departure(&self, node: NodeId) -> Option<Departure> {
         let record = self.records.get(node)?;
+        let TableTime { value, advanced_at } = self.table_time;
+        let local_time = |at| advanced_at + Duration::from_millis(at) - value;
+
         match record.status {
             Status::Alive => None,
-            Status::Failed(at) => {
-                let TableTime { value, advanced_at } = self.table_time;
-                Some(Departure::Failed(advanced_at + Duration::from_millis(at) - value))
-            }
-            Status::Left(_) | Status::Forgotten(_) => Some(Departure::Ended),
+            Status::Failed(at) => Some(Departure::Failed(local_time(at))),
+            Status::Left(at) => Some(Departure::Left(local_time(at))),
+            Status::Forgotten(_) => Some(Departure::Ended),
         }
     }
 

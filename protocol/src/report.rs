@@ -14,6 +14,7 @@ mod aggregate;
 pub(crate) mod bytes;
 pub(crate) mod delivery;
 pub(crate) mod history;
+mod history_wait;
 mod notice;
 pub(crate) mod observation;
 mod partition_wait;
@@ -29,6 +30,8 @@ pub use aggregate::{
     Aggregate, AggregationId, AggregationInfo, AggregationTask, Mass, Mixing, ROUND_MS_MAX,
     ROUND_MS_MIN, ROUNDS_MAX,
 };
+pub use history_wait::HistoryWait;
+pub(crate) use history_wait::HistoryWaitCause;
 pub use notice::Notice;
 pub use partition_wait::PartitionWait;
 pub use sent::{Sent, What};

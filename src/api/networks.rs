@@ -307,14 +307,18 @@ pub(crate) struct NodeHistory {
     pub(crate) node: NodeId,
     /// Its name; null if it has none.
     pub(crate) name: Option<String>,
-    /// Whether it has fetched all that the other members have.
+    /// Whether it has all that the other members have, within its `--history-bytes-max`.
     pub(crate) is_whole: bool,
     /// The messages that it has.
     pub(crate) message_count: u64,
     /// The messages that it is still fetching or asking for.
     pub(crate) missing_count: u64,
-    /// The messages that it lacks, because no member that it could reach had them.
+    /// The messages that are missing from its middle, because no member that it could reach had them.
     pub(crate) unobtainable_count: u64,
+    /// The older messages that another member has, and for which it has no room; null if unknown.
+    pub(crate) excluded_count: Option<u64>,
+    /// The absent members whose histories it waits for; null if unknown.
+    pub(crate) absent_count: Option<u64>,
     /// Its size on disk.
     pub(crate) bytes: u64,
     /// The size up to which it can grow, by its limit and the free space.

@@ -77,6 +77,198 @@ fn take_counts(simulation: &mut Simulation, node: u32) -> (usize, u64) {
     (items.iter().filter(|item| matches!(item, Item::Message(_))).count(), lost.sum())
 }
 
+fn gauge(simulation: &Simulation, node: u32, name: &str) -> u64 {
+    simulation.node(node).unwrap().statistics().get(name).unwrap()
+}
+
+fn is_whole(simulation: &Simulation, node: u32) -> bool {
+    gauge(simulation, node, "is_history_whole") == 1
+}
+
+/// Nodes 2 and 3 return after a night that only node 1 has. They know its offer, but have got none of it.
+fn one_source_of_the_night() -> Simulation {
+    let mut simulation = three_hosts();
+    [2, 3].into_iter().for_each(|node| simulation.crash(node));
+    stream(&mut simulation, 1, 300);
+    simulation.stall_history(1, secs(20));
+    [2, 3].into_iter().for_each(|node| simulation.start(node));
+    simulation.run_for(secs(15)).unwrap();
+    simulation
+}
+
+#[test]
+fn a_follower_waits_for_the_only_source_through_a_clean_restart() {
+    let mut simulation = one_source_of_the_night();
+    simulation.leave(1);
+    let whole = simulation.run_until(secs(60), millis(100), |it| is_whole(it, 3)).unwrap();
+    assert_eq!((whole, gauge(&simulation, 3, "history_absent_members")), (None, 1));
+
+    simulation.start(1);
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+#[test]
+fn a_source_that_stays_away_ends_in_a_gap_and_fills_the_history_when_it_returns() {
+    let mut simulation = one_source_of_the_night();
+    simulation.leave(1);
+    simulation.run_for(secs(280)).unwrap();
+    assert_eq!(take_counts(&mut simulation, 3).1, 0);
+
+    simulation.run_for(secs(30)).unwrap();
+    let lost = take_counts(&mut simulation, 3).1;
+    assert!(lost > 0 && is_whole(&simulation, 3));
+    assert_eq!(gauge(&simulation, 3, "history_unobtainable_messages"), lost);
+
+    simulation.start(1);
+    settle(&mut simulation).unwrap();
+    assert_eq!(gauge(&simulation, 3, "history_messages"), 301);
+}
+
+#[test]
+fn a_history_is_not_whole_on_a_tight_disk_and_grows_back() {
+    let mut simulation = three_hosts();
+    let mut stalled = application(Some(HISTORY));
+    stalled.stalled = simulation.elapsed()..secs(60);
+    simulation.set_application(2, stalled);
+    simulation.resize_disk(2, HISTORY.bytes_max / 4);
+    stream(&mut simulation, 1, 300);
+
+    simulation.run_for(secs(10)).unwrap();
+    assert!(!is_whole(&simulation, 2) && is_whole(&simulation, 3));
+    assert_eq!(gauge(&simulation, 2, "is_history_limited_by_disk"), 1);
+
+    simulation.resize_disk(2, usize::MAX);
+    simulation.run_for(secs(40)).unwrap();
+    settle(&mut simulation).unwrap();
+    assert_eq!(take_counts(&mut simulation, 2), (301, 0));
+    assert_eq!(gauge(&simulation, 2, "is_history_limited_by_disk"), 0);
+}
+
+#[test]
+fn a_history_is_whole_within_its_option_and_grows_back_when_that_is_raised() {
+    let mut simulation = three_hosts();
+    simulation.limit_history(2, HISTORY.bytes_max / 4);
+    stream(&mut simulation, 1, 300);
+    simulation.run_for(secs(10)).unwrap();
+    assert!(is_whole(&simulation, 2) && gauge(&simulation, 2, "history_excluded_messages") > 0);
+
+    simulation.leave(2);
+    simulation.run_for(secs(5)).unwrap();
+    simulation.limit_history(2, HISTORY.bytes_max);
+    simulation.start(2);
+    settle(&mut simulation).unwrap();
+    assert_eq!(gauge(&simulation, 2, "history_messages"), 301);
+}
+
+#[test]
+fn full_histories_on_equal_disks_are_whole_and_fetch_nothing_in_a_loop() {
+    let mut simulation = three_hosts();
+    (1..=3).for_each(|node| simulation.resize_disk(node, HISTORY.bytes_max / 2));
+    stream(&mut simulation, 1, 500);
+    simulation.leave(2);
+    simulation.run_for(secs(5)).unwrap();
+    simulation.start(2);
+
+    simulation.run_for(secs(30)).unwrap();
+    for node in 1..=3 {
+        assert!(is_whole(&simulation, node));
+        assert_eq!(gauge(&simulation, node, "history_messages_fetched"), 0);
+    }
+}
+
+/// Each new host seeks what all have dropped, while the host before it is still listed as left.
+#[test]
+fn replacing_full_hosts_in_turn_waits_for_none_that_has_left() {
+    let mut simulation = cluster(6, 1, millis(1));
+    (1..=6).for_each(|node| simulation.set_application(node, application(Some(HISTORY))));
+    (1..=3).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(40)).unwrap();
+    stream(&mut simulation, 1, 700);
+
+    for old in 1..=3 {
+        let new = old + 3;
+        simulation.start(new);
+        let whole = simulation.run_until(secs(20), millis(100), |it| is_whole(it, new)).unwrap();
+        assert!(whole.is_some(), "node {new}");
+        assert_eq!(gauge(&simulation, new, "history_unobtainable_messages"), 0);
+        assert!(gauge(&simulation, new, "history_messages") > 350);
+
+        simulation.leave(old);
+        simulation.run_for(secs(3)).unwrap();
+    }
+}
+
+#[test]
+fn a_source_that_stalls_is_replaced() {
+    let mut simulation = three_hosts();
+    simulation.crash(3);
+    stream(&mut simulation, 1, 300);
+    simulation.stall_history(1, secs(600));
+    simulation.start(3);
+
+    let whole = simulation.run_until(secs(30), millis(100), |it| is_whole(it, 3)).unwrap();
+    assert!(whole.is_some());
+    assert_eq!(take_counts(&mut simulation, 3), (301, 0));
+}
+
+/// Node 1 sends 300 messages as fast as it may, and the disk of node 2 takes a second for each write. Returns the
+/// time that this took, and how many of them that disk has saved by itself.
+fn outrun_a_disk(sender_history: Option<HistorySettings>) -> (Duration, u64) {
+    let mut simulation = cluster(2, 1, millis(1));
+    simulation.set_application(1, application(sender_history));
+    simulation
+        .set_application(2, application(Some(HistorySettings { latency: secs(1), ..HISTORY })));
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(10)).unwrap();
+
+    let (began, mut sent) = (simulation.elapsed(), 0);
+    while sent < 300 {
+        assert!(simulation.elapsed() < began + secs(100), "the sender is held for ever");
+        if simulation.ask(1, |node, now| node.send_window(now)) > Some(0) {
+            simulation.send(1, "a message", 1).unwrap();
+            sent += 1;
+        }
+        simulation.run_for(millis(5)).unwrap();
+    }
+    let took = simulation.elapsed() - began;
+
+    settle(&mut simulation).unwrap();
+    assert_eq!(gauge(&simulation, 2, "history_messages"), 300);
+    (took, 300 - gauge(&simulation, 2, "history_messages_fetched"))
+}
+
+#[test]
+fn a_slow_disk_holds_only_a_sender_without_a_history() {
+    assert_eq!(outrun_a_disk(None).1, 300);
+
+    let (took, saved) = outrun_a_disk(Some(HISTORY));
+    assert!(took < secs(2) && saved < 300, "{took:?}, {saved}");
+}
+
+#[test]
+fn own_messages_that_peers_once_had_leave_memory_after_a_night_away() {
+    for peer_history in [Some(HISTORY), None] {
+        let mut simulation = cluster(2, 1, millis(1));
+        simulation.set_application(1, application(Some(HISTORY)));
+        simulation.set_application(2, application(peer_history));
+        (1..=2).for_each(|node| simulation.start(node));
+        simulation.run_for(secs(10)).unwrap();
+
+        let evening = simulation.send(1, "a message", 1).unwrap();
+        simulation.run_for(secs(1)).unwrap();
+        simulation.leave(1);
+        simulation.run_for(secs(5)).unwrap();
+        stream(&mut simulation, 2, 100);
+
+        simulation.start(1);
+        simulation.run_for(secs(15)).unwrap();
+        stream(&mut simulation, 2, 100);
+        simulation.run_for(secs(5)).unwrap();
+        assert!(!simulation.node(1).unwrap().holds(evening), "{peer_history:?}");
+    }
+}
+
 #[test]
 fn a_host_that_was_down_fetches_the_night() {
     let mut simulation = three_hosts();
@@ -101,11 +293,8 @@ fn histories_of_a_large_cluster_are_soon_whole() {
         simulation.start(node);
     }
 
-    let partial = |now: &Simulation| {
-        let is_whole =
-            |node| now.node(node).unwrap().statistics().get("is_history_whole") == Some(1);
-        Vec::from_iter((1..=NODES).filter(|node| !is_whole(*node)))
-    };
+    let partial =
+        |now: &Simulation| Vec::from_iter((1..=NODES).filter(|node| !is_whole(now, *node)));
     let took = simulation.run_until(secs(30), secs(1), |now| partial(now).is_empty()).unwrap();
     println!("whole after {took:?}");
     assert_eq!(partial(&simulation), [0; 0]);
@@ -160,7 +349,7 @@ fn a_follower_waits_for_the_only_source_while_that_stalls() {
     simulation.start(3);
 
     simulation.run_for(secs(50)).unwrap();
-    assert_eq!(simulation.node(3).unwrap().statistics().get("is_history_whole"), Some(0));
+    assert!(!is_whole(&simulation, 3));
     settle(&mut simulation).unwrap();
     assert_eq!(take_counts(&mut simulation, 3), (301, 0));
 }
@@ -268,6 +457,7 @@ fn live_through_faults(
 
     for _ in 0..rng.random_range(5..25) {
         apply_random_fault(simulation, rng);
+        change_random_disk(simulation, rng)?;
         for _ in 0..[0, 10, 120][rng.random_range(0..3)] {
             let text = "x".repeat(if rng.random_ratio(1, 100) { 1_500 } else { 9 });
             simulation.act(&Action::Send {
@@ -286,6 +476,31 @@ fn live_through_faults(
     (1..=nodes).for_each(|node| simulation.start(node));
     simulation.run_for(secs(60).saturating_sub(simulation.elapsed()))?;
     settle(simulation)
+}
+
+/// Makes a disk tight or roomy, changes a limit, or restarts a node cleanly, perhaps while others fetch from it.
+fn change_random_disk(
+    simulation: &mut Simulation,
+    rng: &mut Xoshiro256PlusPlus,
+) -> Result<(), Box<dyn Error>> {
+    let node = rng.random_range(1..=simulation.nodes());
+    let bytes = HISTORY.bytes_max * rng.random_range(1..=12) / 4;
+
+    match (simulation.life(node), rng.random_range(0..10)) {
+        (_, 0) => simulation.resize_disk(node, bytes / 2),
+        (_, 1) => simulation.resize_disk(node, usize::MAX),
+        (Life::Up, choice @ 2..=4) => {
+            simulation.run_for(millis(rng.random_range(0..3_000)))?;
+            simulation.act(&Action::Leave(node));
+            simulation.run_for(millis(rng.random_range(2_000..20_000)))?;
+            if choice == 2 {
+                simulation.limit_history(node, bytes);
+            }
+            simulation.act(&Action::Start(node));
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus) {

@@ -111,3 +111,14 @@ fn trains_arrive_intact_or_are_repaired() {
         protocol::fuzzing::trains(&data)
     });
 }
+
+/// Each saved message counts as an input, so the test ends only if the pages reach the disk.
+#[test]
+#[ignore = "slow"]
+fn history_pages_save_only_what_was_requested() {
+    fuzz("history_pages_save_only_what_was_requested", 3_000, |rng| {
+        let mut data = vec![0; rng.random_range(0..3_000)];
+        rng.fill_bytes(&mut data);
+        protocol::fuzzing::history_pages(&data)
+    });
+}

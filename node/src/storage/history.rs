@@ -53,6 +53,7 @@ pub(crate) struct Changes {
     pub(crate) end: u64,
     pub(crate) bytes: u64,
     pub(crate) bytes_max: u64,
+    pub(crate) configured_bytes_max: u64,
     /// Pruning up to this index would let a segment be dropped.
     pub(crate) blocked_until: Option<u64>,
     /// When the next segment expires that is not blocked in that way.
@@ -145,6 +146,7 @@ impl History {
         let mut changes = std::mem::take(&mut self.changes);
         (changes.end, changes.bytes, changes.bytes_max) =
             (self.end, self.bytes(), self.room.limit());
+        changes.configured_bytes_max = self.room.configured();
 
         if let Some(age) = self.upkeep.age_max {
             let times = self.segments.values().map(|it| (it.newest + age, it.end <= self.first));

@@ -23,7 +23,7 @@ use signals::Signals;
 use super::anti_entropy::{AntiEntropy, Context, heads};
 use super::catch_up::CatchUp;
 use super::downloads::Downloads;
-use super::flow_control::FlowControl;
+use super::flow_control::{DISK_WAVE, FlowControl};
 use super::holders::{self, Holders};
 use super::links::Links;
 use super::misses::Misses;
@@ -127,7 +127,7 @@ impl Broadcast {
                 }
 
                 if link.state == LinkState::Alive && before != Some(LinkState::Alive) {
-                    self.on_new_neighbour(fx);
+                    self.on_new_neighbour(link.node);
                 }
 
                 let was_quiet = before.is_some_and(|before| before != LinkState::Alive);
@@ -356,8 +356,12 @@ impl Broadcast {
     ) {
         let Self { store, links, flow, recovery, holders, .. } = self;
         if verdict == Verdict::Refused {
-            let answer = Answer { level: AckLevel::Refused, ranges: ids };
-            recovery.on_got(fx, store, links, flow, from, answer);
+            let passed_on = holders.passed_on_earlier(fx, store, ids);
+            for (level, ranges) in [(AckLevel::Refused, ids), (AckLevel::Stored, &passed_on)] {
+                if !ranges.is_empty() {
+                    recovery.on_got(fx, store, links, flow, from, Answer { level, ranges });
+                }
+            }
         }
         holders.on_receipt(fx, store, from.node, verdict, ids, is_leaving);
     }
@@ -446,6 +450,8 @@ impl Broadcast {
 
         match extension {
             Extension::LargeBackPressure(wave) => self.on_wave(fx, from, Pause::Large, *wave),
+            Extension::LongBackPressure(DISK_WAVE) if self.exchange.is_some() => {}
+            Extension::LongBackPressure(DISK_WAVE) => self.flow.on_slow_disk(fx.now, from),
             Extension::LongBackPressure(wave) => self.on_wave(fx, from, Pause::Long, *wave),
             Extension::Dates(dates, why) => {
                 let (anti_entropy, mut cx) = self.anti_entropy_with(fx);

@@ -29,7 +29,8 @@
 
 use std::time::Duration;
 
-use back_pressure::{BackPressureState, LONG_PAUSE, RENEWAL, SLOW_RENEWAL};
+pub(super) use back_pressure::RENEWAL;
+use back_pressure::{BACK_PRESSURE_FOR, BackPressureState, LONG_PAUSE, SLOW_RENEWAL};
 use send_window::{LAG_DIVISOR, SendWindow, window_max};
 
 use super::links::{LinkRecord, Links};
@@ -48,6 +49,10 @@ pub(super) mod send_window;
 /// prolong it. Senders then resume up to a second late, which a short lag could not afford.
 const LONG_LAG: Duration = Duration::from_secs(10);
 
+/// The number of a long wave that is not flooded: a node whose disk lags sends it to the senders concerned.
+/// Other waves count from 1.
+pub(super) const DISK_WAVE: u64 = 0;
+
 /// The flow control state of one node.
 #[derive(Debug, Default)]
 pub(crate) struct FlowControl {
@@ -63,12 +68,14 @@ struct Pauses {
     states: [BackPressureState; 3],
     /// Since when a neighbour of this node has been lagging, and whether that pauses all messages.
     lag_since: Option<(Monotonic, bool)>,
+    /// Until when a member's slow disk holds this node alone, and that member.
+    slow_disk: Option<(Monotonic, NodeId)>,
 }
 
 impl Default for Pauses {
     fn default() -> Self {
         let states = [Pause::Brief, Pause::Long, Pause::Large].map(BackPressureState::new);
-        Self { states, lag_since: None }
+        Self { states, lag_since: None, slow_disk: None }
     }
 }
 
@@ -94,7 +101,7 @@ impl FlowControl {
     }
 
     /// Returns whether senders have to wait for a neighbour that lacks `backlog`.
-    fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
+    pub(super) fn is_lagging(&self, limits: &Limits, store: &Store, backlog: Mark) -> bool {
         // The backlog lies in the arrival queue, which may be down to a quarter beside passed-over messages.
         let divisor = if store.is_mostly_passed_over() { 2 * LAG_DIVISOR } else { LAG_DIVISOR };
         self.slow_peers == SlowPeers::Wait && store.exceeds_fraction(limits, backlog, divisor)
@@ -118,16 +125,28 @@ impl FlowControl {
 
     /// Returns whether large messages must wait, because a node has recently asked for a pause.
     pub(super) fn holds_large_messages(&self, now: Monotonic) -> bool {
-        self.states().any(|state| state.holds_large_messages(now))
+        self.states().any(|state| state.holds_large_messages(now)) || self.slow_disk(now).is_some()
     }
 
     /// Returns a neighbour that has passed on the request for a current pause.
     pub(crate) fn source(&self, now: Monotonic) -> Option<NodeId> {
-        self.states().find_map(|state| state.source(now))
+        self.states().find_map(|state| state.source(now)).or_else(|| self.slow_disk(now))
     }
 
     pub(crate) fn holds_all(&self, now: Monotonic) -> bool {
         self.states().any(|state| state.pause != Pause::Large && state.is_active(now))
+            || self.slow_disk(now).is_some()
+    }
+
+    /// Returns the member whose slow disk holds this node's senders.
+    pub(crate) fn slow_disk(&self, now: Monotonic) -> Option<NodeId> {
+        let (until, member) = self.pauses.as_ref()?.slow_disk?;
+        (now < until).then_some(member)
+    }
+
+    /// Pauses this node briefly, because the disk of a member lags behind its messages.
+    pub(super) fn on_slow_disk(&mut self, now: Monotonic, from: NodeId) {
+        self.pauses.get_or_insert_default().slow_disk = Some((now + BACK_PRESSURE_FOR, from));
     }
 
     fn states(&self) -> impl Iterator<Item = &BackPressureState> {
@@ -144,12 +163,16 @@ impl FlowControl {
     }
 
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.states().filter_map(BackPressureState::deadline).min()
+        let pauses = self.pauses.as_ref()?;
+        let waves = pauses.states.iter().filter_map(BackPressureState::deadline);
+        waves.chain(pauses.slow_disk.map(|(until, _)| until)).min()
     }
 
     /// Replaces the timers, which may have expired, with those that are still needed.
     pub(super) fn reset_timers(&mut self, now: Monotonic) {
-        for state in self.pauses.iter_mut().flat_map(|pauses| &mut pauses.states) {
+        let Some(pauses) = &mut self.pauses else { return };
+        pauses.slow_disk.take_if(|(until, _)| *until <= now);
+        for state in &mut pauses.states {
             state.clear_timer();
             state.set_timer(now);
         }
@@ -295,7 +318,7 @@ impl Peers for Neighbours<'_> {
         self.links.may_lack(record)
     }
 
-    fn on_left_log(&mut self, record: &Record, stays: bool) {
+    fn on_left_queue(&mut self, record: &Record, stays: bool) {
         let mut too_early = false;
         for copies in record.copies.iter().filter(|copies| copies.is_in_flight()) {
             // An evicted message cannot be probed for or retransmitted, so stop waiting for it.
@@ -318,7 +341,6 @@ fn backlog(store: &mut Store, links: &Links) -> Mark {
 mod tests {
     use std::time::Duration;
 
-    use super::back_pressure::BACK_PRESSURE_FOR;
     use super::send_window::{IDLE_TIMEOUT, INITIAL_WINDOW};
     use super::*;
     use crate::Config;

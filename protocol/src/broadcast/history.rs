@@ -9,8 +9,11 @@
 //! | State | Meaning | A subscription |
 //! |---|---|---|
 //! | On disk | A segment has it | Replays it |
-//! | Abandoned | No reachable history had it, or this one has dropped or declined it | Gets a gap |
+//! | Abandoned | This history has just dropped it or is too short for it, or no member offers it | Gets a gap |
 //! | Sought | Neither; other histories are being asked | Waits |
+//!
+//! Only what is on disk outlasts a restart. An abandoned message is sought again when a member offers it, or the
+//! history has more room.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +25,28 @@ mod block;
 mod replay;
 mod runs;
 mod saved;
+mod size;
 
 pub use block::{Block, pack, unpack};
 pub(crate) use replay::{Cause, Lead, Loss, Replay, Sink, Taken};
 pub use replay::{LoadError, Segments};
 pub use runs::{Run, Runs};
 pub(crate) use saved::Saved;
+pub use size::HistorySize;
 
 /// The runs that a history may have for each range that the ledger keeps.
 const RUNS_PER_RANGE: usize = 4;
 
-/// The abandoned ids, the declined ones, and [`History::abandoned_by`]. These bytes outlive releases.
-pub(crate) type Abandoned = (Vec<IdRange>, Vec<IdRange>, Vec<(Origin, Wall)>);
+/// Each sender's ids up to its [date](History::dates), the [dropped](History::dropped) ids, and the times of
+/// those dates. These bytes outlive releases.
+pub(crate) type SavedPast = (Vec<IdRange>, Vec<IdRange>, Vec<(Origin, Wall)>);
+
+/// A sender's messages up to the sequence number `last` had been sent by this time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SentBy {
+    pub(crate) last: u64,
+    pub(crate) time: Wall,
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct History {
@@ -49,22 +62,24 @@ pub(crate) struct History {
     /// The store's revision when the last write began.
     pub(crate) packed_revision: u64,
     pub(crate) abandoned: IdSet,
-    /// The abandoned ids that are not fetched even if they turn up.
-    pub(crate) declined: IdSet,
-    /// For each sender, a time by which its abandoned messages had been sent.
-    pub(crate) abandoned_by: BTreeMap<Origin, Wall>,
+    /// The ids that memory has given up, and whose gap is reported once they are abandoned.
+    pub(crate) unreported: IdSet,
+    /// Each sender's ids up to the last that was dropped. They are fetched again only if there is room.
+    pub(crate) dropped: IdSet,
+    /// The dates of each sender's last dropped or abandoned message, for subscriptions that begin at a time.
+    pub(crate) dates: BTreeMap<Origin, SentBy>,
     /// Changes whenever a subscription may no longer have to wait.
     pub(crate) version: u64,
     /// Whether ids may have become sought without a change of the ledger.
     pub(crate) has_new_holes: bool,
-    /// Whether a hole was given up without its timeout: to free the messages behind it, or by an earlier start.
+    /// Whether a hole was given up without its timeout, to free the messages behind it.
     pub(crate) has_given_up_early: bool,
     /// The messages that could not be read back, and those that came from other histories.
     pub(crate) damaged_messages: u64,
     pub(crate) fetched_messages: u64,
-    /// The size of the segments, and the size up to which they may grow.
-    pub(crate) bytes: u64,
-    pub(crate) bytes_max: u64,
+    pub(crate) size: HistorySize,
+    /// The lowest limit since the room last grew.
+    lowest_bytes_max: u64,
 }
 
 impl History {
@@ -72,7 +87,7 @@ impl History {
         self.runs.add(run);
         self.on_disk.extend([run.ids]);
         self.abandoned.subtract(run.ids);
-        self.declined.subtract(run.ids);
+        self.unreported.subtract(run.ids);
     }
 
     /// Removes ids that one segment no longer has. Another may still have them.
@@ -89,9 +104,30 @@ impl History {
         self.on_disk.senders() > ranges_max / 2 || self.runs.len() > ranges_max * RUNS_PER_RANGE
     }
 
-    /// Returns how many messages were abandoned that it would still take.
-    pub(crate) fn unobtainable(&self) -> u64 {
-        self.abandoned.count().saturating_sub(self.declined.count())
+    /// Records the size, and returns whether the room has grown. Nothing is abandoned then.
+    pub(crate) fn resize(&mut self, size: HistorySize) -> bool {
+        let was_full = !std::mem::replace(&mut self.size, size).has_room();
+        let has_grown = size.has_outgrown(self.lowest_bytes_max, was_full);
+
+        self.lowest_bytes_max = self.lowest_bytes_max.min(size.bytes_max);
+        if has_grown {
+            self.lowest_bytes_max = size.bytes_max;
+            self.abandoned = IdSet::default();
+            self.has_new_holes = true;
+        }
+        has_grown
+    }
+
+    /// Extends the history's reach to these ids, which it is about to fetch.
+    pub(crate) fn reach_back_to(&mut self, ranges: &[IdRange]) {
+        ranges.iter().for_each(|ids| self.dropped.subtract(IdRange::starting_at(ids.first_id())));
+    }
+
+    /// Records that `last` and its sender's earlier messages had been sent by this time.
+    pub(crate) fn set_date(&mut self, last: MessageId, time: Wall) {
+        if self.dates.get(&last.origin).is_none_or(|date| date.last <= last.sequence) {
+            self.dates.insert(last.origin, SentBy { last: last.sequence, time });
+        }
     }
 
     /// Iterates over the parts of `range` that are neither on disk nor abandoned.
@@ -128,26 +164,27 @@ impl History {
         Some(Wall(run.oldest.0 + step * id.sequence.saturating_sub(run.ids.first)))
     }
 
-    pub(crate) fn save_abandoned(&self) -> Abandoned {
-        let times = self.abandoned_by.iter().map(|(origin, time)| (*origin, *time));
-        (
-            self.abandoned.ids().iter().collect(),
-            self.declined.ids().iter().collect(),
-            times.collect(),
-        )
+    pub(crate) fn save_past(&self) -> SavedPast {
+        let dated = self.dates.iter().filter_map(|(it, date)| IdRange::spanning(*it, 1, date.last));
+        let times = self.dates.iter().map(|(origin, date)| (*origin, date.time));
+        (dated.collect(), self.dropped.ids().iter().collect(), times.collect())
     }
 
-    pub(crate) fn restore_abandoned(&mut self, (abandoned, declined, times): Abandoned) {
-        self.abandoned.extend(abandoned);
-        self.declined.extend(declined);
-        self.abandoned_by.extend(times);
+    /// Release 0.3.0 saved further ranges in both lists, of messages that it had given up fetching.
+    pub(crate) fn restore_past(&mut self, (dated, dropped, times): SavedPast) {
+        let times = BTreeMap::from_iter(times);
+        for last in dated.iter().filter_map(IdRange::last_id) {
+            times.get(&last.origin).into_iter().for_each(|time| self.set_date(last, *time));
+        }
+        self.dropped.extend(dropped.into_iter().filter(|it| it.first == 1 && it.last().is_some()));
     }
 
     /// Forgets a sender that has no saved message.
     pub(crate) fn forget(&mut self, origin: Origin) {
         let all = IdRange::starting_at(MessageId { origin, sequence: 1 });
-        self.abandoned.subtract(all);
-        self.declined.subtract(all);
-        self.abandoned_by.remove(&origin);
+        for set in [&mut self.abandoned, &mut self.unreported, &mut self.dropped] {
+            set.subtract(all);
+        }
+        self.dates.remove(&origin);
     }
 }

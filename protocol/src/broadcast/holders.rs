@@ -8,13 +8,14 @@ use receipts::Receipts;
 use replicas::Context;
 
 use super::links::Links;
+use super::recovery::IDS_PER_FRAME_MAX;
 use super::store::{AckLevel, Record, Store};
 use super::transport::Transport;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
-use crate::ids::set::{IdRange, IdSet};
+use crate::ids::set::{self, IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::report::PeerState;
 use crate::time::Monotonic;
@@ -109,6 +110,26 @@ impl Holders {
             fx.counters.haves_sent += 1;
             fx.send_timed(from.node, Frame::Have, ids);
         }
+    }
+
+    /// Returns those of the `refused` messages that count as stored, because an earlier start of this node
+    /// has passed them on. This start has not sent them, so the peer once had them, and has evicted them since.
+    pub(super) fn passed_on_earlier(
+        &mut self,
+        fx: &Effects,
+        store: &Store,
+        refused: &[IdRange],
+    ) -> Vec<IdRange> {
+        let is_earlier =
+            |ids: &&IdRange| ids.origin.node == fx.config.node && ids.origin != fx.me();
+        let held = refused.iter().filter(is_earlier).flat_map(|ids| store.held().known_in(*ids));
+        let is_unsent = |id: &MessageId| {
+            store.get(*id).is_some_and(|it| it.is_unshared() && it.repairs_sent == 0)
+        };
+        let ids = set::to_ranges(held.take(IDS_PER_FRAME_MAX).filter(is_unsent).collect());
+
+        self.handover.iter_mut().for_each(|handover| handover.on_stored_once(&ids));
+        ids
     }
 
     pub(super) fn on_accepted(&mut self, id: MessageId) {

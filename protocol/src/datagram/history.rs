@@ -13,6 +13,8 @@ use crate::time::Wall;
 
 /// The most ranges in a request, which then fits in one packet.
 pub(crate) const REQUEST_RANGES_MAX: usize = 32;
+/// The most ranges in a catalogue. The oldest are left out.
+pub(crate) const CATALOGUE_RANGES_MAX: usize = 400_000;
 /// A page ends with the message that takes it to this size.
 pub(crate) const PAGE_BYTES: usize = 256 << 10;
 /// No page is larger.

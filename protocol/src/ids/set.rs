@@ -181,6 +181,8 @@ impl FromIterator<IdRange> for IdSet {
 }
 
 impl IdSet {
+    pub(crate) const EMPTY: Self = Self { origins: ByOrigin::new(), ranges: 0 };
+
     /// The number of ranges.
     pub(crate) fn ranges(&self) -> usize {
         self.ranges

@@ -102,7 +102,8 @@ impl MemberTable {
 
     /// Iterates over the records of the other members that have neither left nor been forgotten.
     fn others(&self) -> impl Iterator<Item = &Record> {
-        let has_ended = |node| matches!(self.departure(node), Some(Departure::Ended));
+        let has_ended =
+            |node| matches!(self.departure(node), Some(Departure::Left(_) | Departure::Ended));
         self.records.after(self.me).filter(move |record| !has_ended(record.node))
     }
 

@@ -7,7 +7,7 @@
 //! [that end](Node::on_write_ended).
 
 use super::Node;
-use crate::broadcast::history::Run;
+use crate::broadcast::history::{HistorySize, Run};
 use crate::broadcast::store::Usage;
 use crate::broadcast::{Fetched, PageJob};
 use crate::ids::MessageId;
@@ -59,18 +59,12 @@ impl Node {
         are_fetched: bool,
     ) {
         self.fx.set_time(now);
-        for run in runs {
-            self.broadcast.on_history_gained(&self.fx, run);
-            if let Some(history) =
-                self.broadcast.store.ledger.history.as_mut().filter(|_| are_fetched)
-            {
-                history.fetched_messages += run.ids.more + 1;
-            }
-        }
+        runs.into_iter()
+            .for_each(|run| self.broadcast.on_history_gained(&self.fx, run, are_fetched));
     }
 
     pub fn on_segment_dropped(&mut self, segment: u64) {
-        self.broadcast.store.ledger.on_segment_dropped(segment);
+        self.broadcast.on_segment_dropped(segment);
     }
 
     /// Ends a write, whether or not it has succeeded. The stored messages before the index `saved_end`
@@ -79,11 +73,8 @@ impl Node {
         self.broadcast.on_write_ended(&self.fx, saved_end);
     }
 
-    /// Records the size of the history, and the size up to which it may grow.
-    pub fn report_history_size(&mut self, bytes: u64, bytes_max: u64) {
-        if let Some(history) = &mut self.broadcast.store.ledger.history {
-            (history.bytes, history.bytes_max) = (bytes, bytes_max);
-        }
+    pub fn report_history_size(&mut self, size: HistorySize) {
+        self.broadcast.on_history_size(size);
     }
 
     /// Returns whether the driver should drop a segment, because the history has too many senders.

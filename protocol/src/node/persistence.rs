@@ -140,6 +140,6 @@ impl Node {
 
     /// Records whether the driver can write to its disk, for [`Node::delivery_status`].
     pub fn report_storage(&mut self, result: Result<(), String>) {
-        self.broadcast.delivery.get_or_insert_default().storage = Some(result);
+        self.broadcast.on_storage(result);
     }
 }

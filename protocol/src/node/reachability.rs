@@ -7,7 +7,7 @@ use crate::ids::{NodeId, Origin, PeerAddr};
 use crate::member_table::{Departure, MemberTable};
 use crate::membership::Membership;
 use crate::membership::peers::PeerStatus;
-use crate::report::{Notice, PartitionWait};
+use crate::report::{HistoryWait, Notice, PartitionWait};
 use crate::time::Monotonic;
 
 /// The most waits that are listed.
@@ -23,6 +23,11 @@ impl Node {
     }
 
     pub(super) fn next_wait_notice(&mut self) -> Option<Notice> {
+        if let Some(wait) = self.broadcast.next_history_wait() {
+            let names = self.names_of(&wait.members);
+            return Some(Notice::HistoryWait(HistoryWait { names, ..wait }));
+        }
+
         // A driver asks after every input.
         if self.fx.counters.partition_waits == 0 {
             return None;
@@ -32,9 +37,13 @@ impl Node {
     }
 
     fn with_names(&self, wait: PartitionWait) -> PartitionWait {
-        let named = |node: &NodeId| Some((*node, self.member_table.as_ref()?.name_of(*node)?));
-        let names = wait.absent.iter().chain([&wait.sender.node]).filter_map(named).collect();
+        let names = self.names_of(wait.absent.iter().chain([&wait.sender.node]));
         PartitionWait { names, ..wait }
+    }
+
+    fn names_of<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<(NodeId, String)> {
+        let named = |node: &NodeId| Some((*node, self.member_table.as_ref()?.name_of(*node)?));
+        nodes.into_iter().filter_map(named).collect()
     }
 
     pub(super) fn tick_broadcast(&mut self, membership_ticked: bool) {
@@ -66,6 +75,7 @@ impl Reachability for View<'_> {
 
         match (self.table.departure(node), link) {
             (Some(Departure::Failed(at)), _) => Presence::Unreachable(at),
+            (Some(Departure::Left(at)), _) => Presence::Left(at),
             (Some(Departure::Ended), _) => Presence::Ended,
             _ if self.table.incarnation_of(node).is_none() => Presence::Unknown,
             (None, Some(PeerStatus::Lost { since, .. })) => Presence::Unreachable(since),

@@ -57,8 +57,9 @@ impl Node {
         let Self { fx, broadcast, membership, .. } = self;
         let lagging =
             broadcast.flow.waiting_for(&fx.config.limits, &broadcast.store, &broadcast.links);
-        let waiting_for: Vec<PeerAddr> =
-            lagging.into_iter().filter_map(|node| Some(membership.peers.get(node)?.addr)).collect();
+        let lagging = lagging.into_iter().filter_map(|node| Some(membership.peers.get(node)?.addr));
+        let slow_disk = broadcast.flow.slow_disk(fx.now).and_then(|node| self.peer_addr(node));
+        let waiting_for = Vec::from_iter(lagging.chain(slow_disk));
         let used = broadcast.downloads.as_ref().map(|downloads| downloads.used).unwrap_or_default();
 
         TransportStatus {

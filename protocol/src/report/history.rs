@@ -11,15 +11,21 @@ with_statistics! {
         pub history_bytes: u64 as Gauge,
         /// The size up to which the history can grow, by its limit and the free space; 0 if the node keeps none.
         pub history_limit_bytes: u64 as Gauge,
+        /// 1 if the history is nearly full at a size that the free space sets, below `--history-bytes-max`.
+        pub is_history_limited_by_disk: u64 as Gauge,
         /// Messages in the history.
         pub history_messages: u64 as Gauge,
         /// The age of the oldest message in the history.
         pub history_age_us: u64 as Gauge,
         /// Messages that the history lacks, and that the node is fetching or asking other members for.
         pub history_missing_messages: u64 as Gauge,
-        /// Messages that the history lacks, because no member that the node could reach had them.
+        /// Messages that are missing from the middle of the history, because no reachable member could supply them.
         pub history_unobtainable_messages: u64 as Gauge,
-        /// 1 if the node keeps a history, and has fetched all that the other members have.
+        /// Older messages that another member has, and for which the history has no room.
+        pub history_excluded_messages: u64 as Gauge,
+        /// Absent members whose histories the node waits for.
+        pub history_absent_members: u64 as Gauge,
+        /// 1 if the node keeps a history, and has all that the other members have within `--history-bytes-max`.
         pub is_history_whole: u64 as Gauge,
         /// Messages that were fetched from the history of other members.
         pub history_messages_fetched: u64 as Counter,

@@ -6,7 +6,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::PartitionWait;
+use super::{HistoryWait, PartitionWait};
 
 /// The step for a node that requires encryption, and meets a peer that has it off.
 const TURN_ON_ENCRYPTION: &str = "to upgrade a cluster that sends clear text, restart each host \
@@ -104,6 +104,8 @@ pub enum Notice {
     /// The node holds its senders, because it is cut off and more messages would evict some that only
     /// it has. Reported once per outage.
     HoldsOnlyCopies,
+    /// The node's history has lacked messages for two gap timeouts. Reported once per wait and cause.
+    HistoryWait(HistoryWait),
 }
 
 /// Each text is a sentence without its subject, which is the reporting node.
@@ -117,6 +119,7 @@ impl fmt::Display for Notice {
                 if *is_ahead { "ahead of" } else { "behind" }
             ),
             Self::PartitionWait(wait) => wait.fmt(f),
+            Self::HistoryWait(wait) => wait.fmt(f),
             Self::HoldsOnlyCopies => f.write_str(
                 "holds its senders, because it is cut off and its retention is full of messages that \
                  no other node has; restore its network, run `gossip forget-member` for members that \

@@ -35,30 +35,33 @@ impl Default for PartitionWait {
     }
 }
 
-impl PartitionWait {
-    fn label(&self, node: NodeId) -> String {
-        match self.names.iter().find(|(named, _)| *named == node) {
-            Some((_, name)) => format!("node {node} ({name})"),
-            None => format!("node {node}"),
-        }
+fn label(node: NodeId, names: &[(NodeId, String)]) -> String {
+    match names.iter().find(|(named, _)| *named == node) {
+        Some((_, name)) => format!("node {node} ({name})"),
+        None => format!("node {node}"),
+    }
+}
+
+/// Lists the first few of these nodes, with their names.
+pub(super) fn list(nodes: &[NodeId], names: &[(NodeId, String)]) -> String {
+    let named = nodes.iter().take(NAMED_MAX).map(|node| label(*node, names));
+    let named = Vec::from_iter(named).join(", ");
+    match nodes.len().saturating_sub(NAMED_MAX) {
+        0 => named,
+        more => format!("{named} and {more} more"),
     }
 }
 
 /// A sentence without its subject, which is the waiting node.
 impl fmt::Display for PartitionWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = self.absent.iter().take(NAMED_MAX);
-        let mut absent = Vec::from_iter(named.map(|node| self.label(*node))).join(", ");
-        if let more @ 1.. = self.absent.len().saturating_sub(NAMED_MAX) {
-            absent += &format!(" and {more} more");
-        }
-
+        let absent = list(&self.absent, &self.names);
         write!(
             f,
             "holds back the messages of {} for up to {:.0} s more, because one is missing that \
              unreachable members may have behind a partition: {absent}; if they are gone for good, \
              run `gossip forget-member` for each",
-            self.label(self.sender.node),
+            label(self.sender.node, &self.names),
             self.time_left.as_secs_f64(),
         )
     }

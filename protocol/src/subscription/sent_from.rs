@@ -60,8 +60,7 @@ impl SentFrom {
             false => self.follows(Wall(run.first_stamp), run.oldest).then(|| run.ids.first - 1),
         });
 
-        let is_old = history.abandoned_by.get(&id.origin).is_some_and(|time| *time < self.0);
-        let abandoned = history.abandoned.ids().common_with(IdRange::starting_at(id)).next();
-        by_run.max(abandoned.filter(|_| is_old).and_then(|ids| ids.last()))
+        let date = history.dates.get(&id.origin).filter(|date| date.time < self.0);
+        by_run.max(date.map(|date| date.last))
     }
 }

@@ -35,10 +35,12 @@ use crate::testing::session_peer::SessionPeer;
 use crate::testing::transfer_peers::TransferPeers;
 use crate::time::{Monotonic, Now, Wall};
 
+mod history_pages;
 mod key_exchange;
 mod parts;
 mod trains;
 
+pub use history_pages::history_pages;
 pub use key_exchange::key_exchange;
 pub use parts::parts;
 pub use trains::trains;

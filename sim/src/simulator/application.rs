@@ -304,7 +304,8 @@ impl Simulation {
             node.restore_members(&running.disk.members);
         }
         if let Some(settings) = running.behaviour.history {
-            member.history.get_or_insert_with(|| Box::new(History::new(settings)));
+            let is_replacement = member.starts > 1;
+            member.history.get_or_insert_with(|| Box::new(History::new(settings, is_replacement)));
             node.keep_history();
         }
         if running.disk.is_used() && has_own_number {

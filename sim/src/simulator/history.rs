@@ -5,9 +5,12 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use gossip_protocol::history::{Block, Fetched, LoadError, PageJob, Run, Runs, Segments, unpack};
+use gossip_protocol::history::{
+    Block, Fetched, HistorySize, LoadError, PageJob, Run, Runs, Segments, unpack,
+};
 use gossip_protocol::{MessageId, Node, Now};
 
 use super::disk::Disk;
@@ -47,7 +50,11 @@ struct Write {
 
 #[derive(Debug)]
 pub(super) struct History {
-    pub(super) settings: HistorySettings,
+    settings: HistorySettings,
+    /// The size for which its disk has room.
+    disk_bytes: usize,
+    /// Whether a limit has changed since the last write began.
+    has_new_limit: bool,
     segments: BTreeMap<u64, Segment>,
     last_segment: u64,
     /// The index after the last message from the store, and the store's revision then.
@@ -64,15 +71,25 @@ pub(super) struct History {
     pub(super) stalls_until: u64,
     /// Since when it has had each message that can be read.
     pub(super) since: BTreeMap<MessageId, u64>,
-    /// All messages that it has had, and those that it has dropped.
+    /// All messages that it has had, those that it has dropped, and those that were damaged.
     pub(super) ever: BTreeSet<MessageId>,
     pub(super) dropped: BTreeSet<MessageId>,
+    pub(super) damaged: BTreeSet<MessageId>,
+    /// What it has dropped since its limit last grew.
+    pub(super) beyond_limit: BTreeSet<MessageId>,
+    /// When the last write began, and the periods in which messages arrived that were evicted before a write.
+    written_at: u64,
+    pub(super) lags: Vec<RangeInclusive<u64>>,
+    /// Whether a crash or a new disk has lost messages that the node had stored.
+    pub(super) has_lost_writes: bool,
 }
 
 impl History {
-    pub(super) fn new(settings: HistorySettings) -> Self {
+    pub(super) fn new(settings: HistorySettings, is_replacement: bool) -> Self {
         Self {
             settings,
+            disk_bytes: usize::MAX,
+            has_new_limit: false,
             segments: BTreeMap::new(),
             last_segment: 0,
             end: 0,
@@ -86,6 +103,33 @@ impl History {
             since: BTreeMap::new(),
             ever: BTreeSet::new(),
             dropped: BTreeSet::new(),
+            damaged: BTreeSet::new(),
+            beyond_limit: BTreeSet::new(),
+            written_at: 0,
+            lags: Vec::new(),
+            has_lost_writes: is_replacement,
+        }
+    }
+
+    /// Returns the size above which the oldest segments are dropped.
+    pub(super) fn limit(&self) -> usize {
+        self.settings.bytes_max.min(self.disk_bytes)
+    }
+
+    /// Whether the disk, and not the option, sets that.
+    pub(super) fn is_disk_short(&self) -> bool {
+        self.disk_bytes < self.settings.bytes_max
+    }
+
+    /// Changes the option, the room on the disk, or both.
+    pub(super) fn set_limits(&mut self, bytes_max: Option<usize>, disk_bytes: Option<usize>) {
+        let before = self.limit();
+        self.settings.bytes_max = bytes_max.unwrap_or(self.settings.bytes_max);
+        self.disk_bytes = disk_bytes.unwrap_or(self.disk_bytes);
+
+        self.has_new_limit = true;
+        if self.limit() > before {
+            self.beyond_limit.clear();
         }
     }
 
@@ -115,6 +159,7 @@ impl History {
     /// Ends the write in progress if it is half done, and loses it otherwise. A graceful stop saves all.
     pub(super) fn on_stop(&mut self, at: u64, node: &mut Node, disk: &mut Disk, is_graceful: bool) {
         self.jobs.clear();
+        self.has_lost_writes |= !is_graceful;
         let half = nanos(self.settings.latency) / 2;
         if let Some(write) = self.write.take().filter(|it| is_graceful || it.ends_at <= at + half) {
             self.apply(at, write, disk, |_, _| ());
@@ -127,6 +172,9 @@ impl History {
 
     /// Does what a driver's storage threads do.
     pub(super) fn drive(&mut self, at: u64, now: Now, node: &mut Node, disk: &mut Disk) {
+        if self.has_new_limit {
+            node.report_history_size(self.size());
+        }
         if let Some(write) = self.write.take_if(|write| write.ends_at <= at) {
             if !write.fetched.is_empty() && std::mem::take(&mut self.fails_fetched_write) {
                 node.report_storage(Err("the disk has failed".into()));
@@ -143,7 +191,7 @@ impl History {
             self.report(node);
         }
         let has_news = node.stored().end > self.end || node.store_revision() != self.revision;
-        if self.write.is_none() && (has_news || node.has_fetched()) {
+        if self.write.is_none() && (has_news || self.has_new_limit || node.has_fetched()) {
             let mut write = self.begin_write(at, node, disk);
             write.fetched = Fetched::pack(node.take_fetched(now));
             self.write = Some(write);
@@ -164,17 +212,29 @@ impl History {
     }
 
     fn report(&self, node: &mut Node) {
-        node.report_history_size(self.bytes() as u64, self.settings.bytes_max as u64);
+        node.report_history_size(self.size());
         node.on_write_ended(self.end);
     }
 
-    fn bytes(&self) -> usize {
+    fn size(&self) -> HistorySize {
+        HistorySize {
+            bytes: self.bytes() as u64,
+            bytes_max: self.limit() as u64,
+            configured_bytes_max: self.settings.bytes_max as u64,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
         self.segments.values().map(|segment| segment.bytes).sum()
     }
 
     fn begin_write(&mut self, at: u64, node: &mut Node, disk: &Disk) -> Write {
         let mut messages = Vec::new();
         let first = self.end.max(node.stored().start);
+        let last_written_at = std::mem::replace(&mut self.written_at, at);
+        self.lags.extend((self.end < first).then_some(last_written_at..=at));
+        self.has_new_limit = false;
+
         let end = node.pack_messages(first, usize::MAX, usize::MAX, &mut messages);
         let mut disk = disk.clone();
         disk.save(node, at);
@@ -201,7 +261,7 @@ impl History {
         disk.members = members;
         self.end = write.end;
 
-        let segment_bytes = self.settings.bytes_max / SEGMENTS;
+        let segment_bytes = self.limit() / SEGMENTS;
         for (mut packed, is_fetched) in [(&write.messages[..], false), (&write.fetched, true)] {
             while let Some(last) =
                 unpack(packed).take_while(|it| it.start < segment_bytes / 4).last()
@@ -215,7 +275,7 @@ impl History {
 
     fn append(&mut self, at: u64, block: &[u8], is_fetched: bool) -> Vec<Run> {
         let open = self.segments.iter().rev().find(|(_, it)| it.is_fetched == is_fetched);
-        let open = open.filter(|(_, segment)| segment.bytes < self.settings.bytes_max / SEGMENTS);
+        let open = open.filter(|(_, segment)| segment.bytes < self.limit() / SEGMENTS);
         let number = open.map_or(self.last_segment + 1, |(number, _)| *number);
         self.last_segment = self.last_segment.max(number);
 
@@ -235,7 +295,7 @@ impl History {
 
     /// Drops segments in the order of a real history.
     fn trim(&mut self, at: u64, node: &mut Node) {
-        while self.bytes() > self.settings.bytes_max {
+        while self.bytes() > self.limit() {
             let from_store = self.segments.iter().find(|(_, segment)| !segment.is_fetched);
             let candidates = self.segments.iter().filter(|(_, it)| it.is_fetched).chain(from_store);
             let oldest =
@@ -243,6 +303,7 @@ impl History {
             let Some((&number, segment)) = oldest else { break };
 
             self.dropped.extend(segment.index.iter().flat_map(Run::ids));
+            self.beyond_limit.extend(segment.index.iter().flat_map(Run::ids));
             self.segments.remove(&number);
             node.on_segment_dropped(number);
             self.recount(at);
@@ -253,6 +314,7 @@ impl History {
     pub(super) fn damage(&mut self, at: u64, choice: usize) {
         let mut blocks = Vec::from_iter(self.segments.values_mut().flat_map(|it| &mut it.blocks));
         if let Some(index) = choice.checked_rem(blocks.len()) {
+            self.damaged.extend(Runs::of(blocks[index]).iter().flat_map(Run::ids));
             blocks[index].clear();
             self.recount(at);
         }

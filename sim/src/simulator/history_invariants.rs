@@ -8,6 +8,7 @@ use gossip_protocol::{Gap, MessageId, NodeId};
 use super::allowances::Allowance;
 use super::history::History;
 use super::member::{Life, Member};
+use super::outages::partition_wait;
 use super::subscriber::Subscriber;
 use super::{Simulation, nanos};
 
@@ -44,17 +45,47 @@ impl Simulation {
         self.members[node as usize - 1].history.iter_mut().for_each(|it| it.stalls_until = until);
     }
 
-    /// Describes a node that has not got the history of all others, or does not know that it has.
+    /// Sets the option that limits a node's history.
+    #[doc(hidden)]
+    pub fn limit_history(&mut self, node: u32, bytes_max: usize) {
+        let history = &mut self.members[node as usize - 1].history;
+        history.iter_mut().for_each(|it| it.set_limits(Some(bytes_max), None));
+        self.ask(node, |_, _| ());
+    }
+
+    /// Sets how large a history fits on a node's disk.
+    #[doc(hidden)]
+    pub fn resize_disk(&mut self, node: u32, bytes: usize) {
+        let history = &mut self.members[node as usize - 1].history;
+        history.iter_mut().for_each(|it| it.set_limits(None, Some(bytes)));
+        self.ask(node, |_, _| ());
+    }
+
+    /// Describes a node that has not got the history of all others, or is wrong about whether it has.
     #[doc(hidden)]
     #[must_use]
     pub fn partial_history(&self) -> Option<String> {
         self.alive().find_map(|member| {
             let (node, history) = member.node.as_ref().zip(member.history.as_ref())?;
-            if node.statistics().get("is_history_whole") != Some(1) {
+            let is_whole = node.statistics().get("is_history_whole") == Some(1);
+            let others = self.alive().filter_map(|other| other.history.as_ref());
+            let longest = others.map(|other| other.bytes()).max().unwrap_or(0);
+
+            // Histories differ by a segment at each end, and by what they have twice.
+            let is_full = history.is_disk_short() && history.bytes() >= history.limit() * 4 / 5;
+            if is_whole && is_full && longest > history.limit() * 2 {
+                return Some(format!("the disk of node {} is too small to be whole", member.id));
+            }
+            if !is_whole && !(is_full && longest > history.limit()) {
                 return Some(format!("the history of node {} is not whole", member.id));
             }
 
-            let is_lacking = |id: &&MessageId| !history.ever.contains(id) && !node.holds(**id);
+            // A node finds damage only when it reads.
+            let is_lacking = |id: &&MessageId| {
+                !history.since.contains_key(id)
+                    && !history.damaged.contains(id)
+                    && !node.holds(**id)
+            };
             let mut lacking = self.checker.sent.keys().filter(is_lacking);
             let (id, holder) =
                 lacking.find_map(|id| Some((id, self.history_holder(member, *id)?)))?;
@@ -67,10 +98,42 @@ impl Simulation {
         let with_histories =
             || self.members.iter().filter(|it| it.history.is_some()).map(|it| it.id);
         let pairs = with_histories().flat_map(|a| with_histories().map(move |b| (a, b)));
-        let known = &self.checker.observed.reachable_since;
-        let working = pairs.filter(|(a, b)| a != b && self.path_works(*a, *b));
-        self.checker.observed.reachable_since =
-            working.map(|pair| (pair, known.get(&pair).copied().unwrap_or(self.at))).collect();
+        let working = Vec::from_iter(pairs.filter(|(a, b)| a != b && self.path_works(*a, *b)));
+
+        let observed = &mut self.checker.observed;
+        let mut known = std::mem::take(&mut observed.reachable_since);
+        observed.reachable_since = working
+            .into_iter()
+            .map(|pair| (pair, known.remove(&pair).unwrap_or(self.at)))
+            .collect();
+
+        for (pair, since) in known {
+            if since + nanos(REACHABLE_AFTER) <= self.at {
+                observed.parted_at.insert(pair, self.at);
+            }
+        }
+    }
+
+    /// Finds a history that has a message, and that a member with one of its own has lost sight of while it was
+    /// running. The member has to wait for that, whether it has crashed, is cut off or has left.
+    pub(super) fn absent_history_holder(&self, member: &Member, id: MessageId) -> Option<NodeId> {
+        let own = member.history.as_ref()?;
+        let observed = &self.checker.observed;
+        let wait = nanos(partition_wait(&self.node_options));
+
+        let had_it = |other: &&Member| {
+            let since = other.history.as_ref().and_then(|history| history.since.get(&id));
+            let parted_at = observed.parted_at.get(&(member.id, other.id));
+            since.zip(parted_at).is_some_and(|(since, parted_at)| {
+                since + nanos(REACHABLE_AFTER) <= *parted_at
+                    && observed.started_at(member) < *parted_at
+                    && self.at < parted_at + wait
+            })
+        };
+        let holder = self.members.iter().find(had_it)?;
+        let is_too_old =
+            self.allowances.grant(Allowance::OlderThanHistory, self.would_drop(own, id));
+        (!is_too_old).then_some(holder.id)
     }
 
     /// Finds a reachable history from which a member with one of its own should get a message.
@@ -91,13 +154,13 @@ impl Simulation {
         (!is_too_old).then_some(holder.id)
     }
 
-    /// Whether a history has dropped this message or a later one, or the later ones would fill it.
+    /// Whether a history has dropped this message or a later one at its present limit, or the later ones would
+    /// fill it.
     fn would_drop(&self, history: &History, id: MessageId) -> bool {
         let sent = &self.checker.sent;
         let later = sent.values().filter(|other| other.at >= sent[&id].at);
-        history.dropped.range(id..).next().is_some_and(|it| it.origin == id.origin)
-            || later.map(|it| it.bytes + OVERHEAD_BYTES).sum::<usize>()
-                > history.settings.bytes_max * 4 / 5
+        history.beyond_limit.range(id..).next().is_some_and(|it| it.origin == id.origin)
+            || later.map(|it| it.bytes + OVERHEAD_BYTES).sum::<usize>() > history.limit() * 4 / 5
     }
 
     /// Checks a gap that the subscriber of a member with a history has read.
@@ -115,17 +178,35 @@ impl Simulation {
                 continue;
             }
 
-            let has_had = history.ever.contains(&id) || observed.has_ever_stored(member, id);
-            let error = match self.history_holder(member, id) {
+            let holder =
+                self.history_holder(member, id).or_else(|| self.absent_history_holder(member, id));
+            let error = match holder {
                 _ if history.since.contains_key(&id) => format!("its history has {id}"),
                 Some(holder) => format!("the history of node {holder} has {id}"),
-                None if has_had || observed.given_up_at(member, id).is_some() => continue,
+                None if history.dropped.contains(&id) || history.damaged.contains(&id) => continue,
+                None if self.was_too_slow_for(member, history, id) => continue,
+                None if observed.stored_at(member, id).is_some() => {
+                    format!("it has stored {id}, and its disk had time to save that")
+                }
+                None if observed.given_up_at(member, id).is_some() => continue,
                 None if self.may_refuse(member, id) => continue,
                 None => format!("has not given up {id}"),
             };
             return Err(format!("read a gap of {gap}, but {error}"));
         }
         Ok(())
+    }
+
+    /// Whether a message that a member has stored may have been evicted, or lost in a crash, before a write.
+    fn was_too_slow_for(&self, member: &Member, history: &History, id: MessageId) -> bool {
+        let observed = &self.checker.observed;
+        match observed.stored_at(member, id) {
+            Some(at) => history.lags.iter().any(|lag| lag.contains(&at)),
+            None => {
+                observed.has_ever_stored(member, id)
+                    && (history.has_lost_writes || !history.lags.is_empty())
+            }
+        }
     }
 
     /// Whether a member with a history may still get a message from there, or from another one.

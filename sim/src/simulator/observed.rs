@@ -25,6 +25,8 @@ pub(super) struct Observed {
     pub(super) jumped: BTreeSet<NodeId>,
     /// Since when the path between two members with histories has worked.
     pub(super) reachable_since: BTreeMap<(NodeId, NodeId), u64>,
+    /// When such a path last failed, after it had worked for long enough to compare the two.
+    pub(super) parted_at: BTreeMap<(NodeId, NodeId), u64>,
     /// When the latest message was sent.
     last_sent_at: u64,
     /// The longest time from a node's flush until a peer read the datagram.

@@ -44,7 +44,7 @@ struct Separation {
     healed_at: Option<u64>,
 }
 
-fn partition_wait(options: &NodeOptions) -> Duration {
+pub(super) fn partition_wait(options: &NodeOptions) -> Duration {
     options.partition_wait.unwrap_or(options.gap_timeout.saturating_mul(PARTITION_TIMEOUTS))
 }
 

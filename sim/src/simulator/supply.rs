@@ -46,6 +46,8 @@ impl Simulation {
             format!("gave up {id} after at most {waited:?}")
         } else if let Some(holder) = self.history_holder(member, id) {
             format!("gave up {id}, which the history of node {holder} has")
+        } else if let Some(holder) = self.absent_history_holder(member, id) {
+            format!("gave up {id}, which the history of the absent node {holder} has")
         } else if let Some(holder) = self.separated_holder(member, id).filter(|_| !is_costly()) {
             format!("gave up {id}, although its holder, node {holder}, was unreachable")
         } else {

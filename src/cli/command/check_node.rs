@@ -27,7 +27,8 @@ while a neighbour holds a retained value that exceeds the node's limits. In a sy
 command stops waiting if the service's main process ($MAINPID) exits.
 
 With --history, it must also have fetched the history of the other members into its data directory.
-When you replace hosts, wait for that before you remove the next.
+When you replace hosts, wait for that before you remove the next. The check fails if the node's disk
+is too small for what another member has, and warns if --history-bytes-max is.
 
 The others are the health checks /ready, /health (--live) and /caught-up that --metrics serves, for
 container images without a shell or an HTTP client.";
@@ -110,21 +111,40 @@ fn check_history(record: &Record, node: NodeId) -> Result<(), Error> {
     let statistics =
         record.client(node)?.statistics().map_err(|error| Error::no_answer(node, &error))?;
     let gauge = |name| statistics.get(name).unwrap_or(0);
-    let wait = "wait for it with --timeout; `gossip status` shows its progress";
+    let messages = |name| Some(gauge(name)).filter(|it| *it > 0).map(|it| count(it, "message"));
 
-    let (why, next) = match gauge("history_missing_messages") {
-        _ if gauge("is_history_whole") > 0 => {
-            if let lost @ 1.. = gauge("history_unobtainable_messages") {
-                let lost = count(lost, "message");
-                output::warn(&format!("its history lacks {lost}, which no running member has"));
-            }
-            return Ok(());
+    if gauge("is_history_whole") > 0 {
+        if let Some(lost) = messages("history_unobtainable_messages") {
+            output::warn(&format!("its history lacks {lost}, which no running member has"));
         }
-        _ if gauge("history_limit_bytes") == 0 => {
-            ("it keeps none".into(), "start it with --data-dir, on a disk that has room")
+        if let Some(older) = messages("history_excluded_messages") {
+            output::warn(&format!(
+                "another member's history goes back {older} further than --history-bytes-max \
+                 allows here"
+            ));
         }
-        0 => ("it has yet to compare its history with that of another member".into(), wait),
-        missing => (format!("it has yet to fetch {}", count(missing, "message")), wait),
+        return Ok(());
+    }
+
+    let wait = "wait for it with --timeout; `gossip status` shows its progress";
+    let (why, next) = if gauge("history_limit_bytes") == 0 {
+        ("it keeps none".into(), "start it with --data-dir, on a disk that has room")
+    } else if let absent @ 1.. = gauge("history_absent_members") {
+        (
+            format!("it waits for the history of {}", count(absent, "absent member")),
+            "start the members that `gossip list-members` shows as failed or left, or run \
+             `gossip forget-member` for those that are gone for good",
+        )
+    } else if let Some(missing) = messages("history_missing_messages") {
+        (format!("it has yet to fetch {missing}"), wait)
+    } else if let Some(older) = messages("history_excluded_messages") {
+        (
+            format!("its disk has no room for {older} that another member has"),
+            "free or enlarge that disk, and the node fetches them; to accept a shorter history, \
+             lower --history-bytes-max to less than the limit that `gossip status` shows",
+        )
+    } else {
+        ("it has yet to compare its history with that of another member".into(), wait)
     };
     Err(Error::failed(format!("the history of node {node} is not whole"), why, next))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use gossip_protocol::history::HistorySize;
 use gossip_protocol::{Monotonic, Node, Now};
 
 use super::SLOW_INTERVAL;
@@ -46,7 +47,11 @@ impl HistoryUpkeep {
         node.on_history_gained(now, changes.runs, false);
         node.on_history_gained(now, changes.fetched_runs, true);
         changes.dropped.iter().for_each(|segment| node.on_segment_dropped(*segment));
-        node.report_history_size(changes.bytes, changes.bytes_max);
+        node.report_history_size(HistorySize {
+            bytes: changes.bytes,
+            bytes_max: changes.bytes_max,
+            configured_bytes_max: changes.configured_bytes_max,
+        });
         node.on_write_ended(changes.end);
 
         self.has_too_many_senders = node.has_too_many_history_senders();

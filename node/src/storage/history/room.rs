@@ -32,6 +32,10 @@ impl Room {
         self.limit = bytes_max;
     }
 
+    pub(super) fn configured(&self) -> u64 {
+        self.configured
+    }
+
     pub(super) fn limit(&self) -> u64 {
         self.limit
     }

@@ -84,7 +84,7 @@ impl Broadcast {
             && self.has_messages_to_fetch()
     }
 
-    fn has_messages_to_fetch(&self) -> bool {
+    pub(super) fn has_messages_to_fetch(&self) -> bool {
         self.recovery.repair.is_waiting() || self.missing() > 0
     }
 }

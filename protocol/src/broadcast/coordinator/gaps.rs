@@ -20,7 +20,7 @@
 //! | Silence does not count while an answer may be in a queue | `search.rs` |
 //! | Nor does it while the node is suspended, or is cut off | `search.rs` |
 //! | The gap waits while a member that may hold the message is unreachable, and then for one more search | `partition_wait.rs` |
-//! | On a node with a history, it then waits until no other history has the message | `ledger/history.rs`, `coordinator/history/round.rs` |
+//! | On a node with a history, it then waits until no other history has the message | `ledger/history.rs`, `coordinator/history/fetch.rs` |
 //!
 //! **What makes it shorter**
 //!
@@ -38,4 +38,5 @@ mod partition_wait;
 mod search;
 
 pub(crate) use partition_wait::{Presence, Reachability};
+pub(super) use partition_wait::{TIMEOUTS_DEFAULT, UNREPORTED_TIMEOUTS};
 pub(super) use search::Search;

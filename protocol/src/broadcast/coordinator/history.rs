@@ -1,17 +1,19 @@
 //! Fills the node's [history](crate::broadcast::history) from those of other members.
 //!
-//! **A node with a history fetches every message that it lacks and another history has.** That one rule
-//! covers an outage, a new host, a slow disk and a damaged segment. [`round`] decides when to ask [`sources`],
-//! [`download`] fetches from one member, and [`serve`] answers others.
+//! **A node with a history fetches every message that it lacks and another history has,** as far back as its
+//! own reaches. That one rule covers an outage, a new host, a slow disk and a damaged segment. [`fetch`] has the
+//! steps, and [`serve`] answers others.
 //!
 //! What is fetched goes straight to the disk. It is neither stored nor relayed, so it evicts nothing and
 //! holds no sender.
 
-use round::Round;
+use conditions::Conditions;
+use fetch::Fetch;
 use serve::Streams;
+use slow_disk::Lag;
 
 use super::{Broadcast, Reachability};
-use crate::broadcast::history::{self, Run};
+use crate::broadcast::history::{self, HistorySize, Run};
 use crate::broadcast::store::{Mark, Slot, Usage};
 use crate::datagram::extension::KEEPS_HISTORY;
 use crate::datagram::history::WantHistory;
@@ -19,15 +21,24 @@ use crate::datagram::transfer::Chunk;
 use crate::effects::Effects;
 use crate::ids::NodeId;
 use crate::ids::set::IdRange;
+use crate::report::HistoryWait;
 use crate::report::history::HistoryStatus;
 use crate::time::Monotonic;
 
+mod conditions;
 mod download;
-mod round;
+mod fetch;
+mod fetched;
+mod offer;
 pub(super) mod serve;
+mod slow_disk;
+mod sought;
+mod source;
 mod sources;
+mod turn;
+mod wait_log;
 
-pub use download::Fetched;
+pub use fetched::Fetched;
 pub use serve::PageJob;
 
 /// Senders wait while this fraction of the retention is unsaved, so that none of it is evicted first.
@@ -36,13 +47,14 @@ const UNSAVED_DIVISOR: u64 = 2;
 /// Allocated if the driver keeps a history.
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
-    round: Round,
+    fetch: Fetch,
     pub(super) streams: Streams,
+    lag: Option<Lag>,
 }
 
 impl Exchange {
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.round.timer.earliest()
+        Monotonic::earliest([self.fetch.timer.earliest(), self.lag.as_ref().map(|it| it.renew_at)])
     }
 }
 
@@ -89,9 +101,18 @@ impl Broadcast {
         end
     }
 
-    pub(crate) fn on_history_gained(&mut self, fx: &Effects, run: Run) {
-        let fetched = self.store.ledger.on_history_gained(fx.now(), run);
-        if fetched == 0 {
+    pub(crate) fn on_history_gained(&mut self, fx: &Effects, run: Run, is_fetched: bool) {
+        let unknown = self.store.ledger.on_history_gained(fx.now(), run);
+        if is_fetched
+            && let (Some(history), Some(exchange)) =
+                (&mut self.store.ledger.history, &mut self.exchange)
+        {
+            history.fetched_messages += run.ids.more + 1;
+            exchange.fetch.on_fetched_saved(run.ids);
+            // The history may now reach further back than the last checkpoint says.
+            self.store.revision += 1;
+        }
+        if unknown == 0 {
             return;
         }
 
@@ -103,6 +124,32 @@ impl Broadcast {
             self.recovery.repair.cancel(id);
             self.cancel_download(id);
         }
+    }
+
+    pub(crate) fn on_segment_dropped(&mut self, segment: u64) {
+        let bytes = self.store.ledger.on_segment_dropped(segment);
+        if let (Some(history), Some(exchange)) = (&self.store.ledger.history, &mut self.exchange)
+            && !history.size.has_room()
+        {
+            exchange.fetch.on_dropped(bytes, history.size);
+        }
+    }
+
+    pub(crate) fn on_history_size(&mut self, size: HistorySize) {
+        if let (Some(history), Some(exchange)) =
+            (&mut self.store.ledger.history, &mut self.exchange)
+            && history.resize(size)
+        {
+            exchange.fetch.on_room_grown();
+        }
+    }
+
+    /// Records whether the driver can write to its disk.
+    pub(crate) fn on_storage(&mut self, status: Result<(), String>) {
+        if let Some(exchange) = self.exchange.as_mut().filter(|_| status.is_err()) {
+            exchange.fetch.on_write_failed();
+        }
+        self.delivery.get_or_insert_default().storage = Some(status);
     }
 
     /// See [`Node::on_write_ended`](crate::Node::on_write_ended).
@@ -119,28 +166,32 @@ impl Broadcast {
             history.has_new_holes |= written.ids().iter().any(has_failed);
         }
         if let Some(exchange) = &mut self.exchange {
-            exchange.round.on_write_ended(fx.now);
+            exchange.fetch.on_write_ended(fx.now);
         }
     }
 
     /// Returns how many more messages the node may accept before its disk has caught up.
     pub(crate) fn room_for_unsaved(&self, fx: &Effects) -> usize {
-        let unsaved: Option<Mark> = self.delivery.as_ref().and_then(|delivery| delivery.unsaved);
-        let Some(mark) = unsaved else { return usize::MAX };
-        let (messages, bytes) = self.store.since(self.store.extend_to_newest(mark));
+        let Some(unsaved) = self.unsaved() else { return usize::MAX };
+        let (messages, bytes) = self.store.since(unsaved);
 
         let max = Usage::fraction(&fx.config.limits, UNSAVED_DIVISOR);
         let room = if bytes < max.bytes { max.messages.saturating_sub(messages) } else { 0 };
         room.max((messages == 0).into()) as usize
     }
 
+    /// Returns the messages that the driver has yet to save, if it keeps a history.
+    fn unsaved(&self) -> Option<Mark> {
+        Some(self.store.extend_to_newest(self.delivery.as_ref()?.unsaved?))
+    }
+
     pub(crate) fn take_fetched(&mut self, fx: &mut Effects) -> Vec<Fetched> {
         let Some(exchange) = &mut self.exchange else { return Vec::new() };
-        exchange.round.take_fetched(fx, &mut self.store)
+        exchange.fetch.take_fetched(fx)
     }
 
     pub(crate) fn has_fetched(&self) -> bool {
-        self.exchange.as_ref().is_some_and(|exchange| exchange.round.has_fetched())
+        self.exchange.as_ref().is_some_and(|exchange| exchange.fetch.has_fetched())
     }
 
     pub(crate) fn next_page_job(&mut self, fx: &Effects) -> Option<PageJob> {
@@ -171,22 +222,30 @@ impl Broadcast {
         let oldest = history.runs.iter().map(|run| run.oldest).min().unwrap_or(fx.wall);
         let age =
             fx.wall.since(oldest).min(self.retention_age().unwrap_or(std::time::Duration::MAX));
+        let absence_max = conditions::absence_max(self.gap_timeout(fx), self.partition_wait(fx));
+        let progress = exchange.fetch.progress(fx, &self.store, absence_max);
+        let size = history.size;
+
         HistoryStatus {
-            history_bytes: history.bytes,
-            history_limit_bytes: history.bytes_max,
+            history_bytes: size.bytes,
+            history_limit_bytes: size.bytes_max,
+            is_history_limited_by_disk: (size.is_disk_short() && !size.has_room()).into(),
             history_messages: history.on_disk.count(),
             history_age_us: age.as_micros() as u64,
-            history_missing_messages: exchange.round.missing(history),
-            history_unobtainable_messages: history.unobtainable(),
-            is_history_whole: self.is_history_whole().into(),
+            history_missing_messages: progress.missing_messages,
+            history_unobtainable_messages: self.store.unobtainable(),
+            history_excluded_messages: progress.excluded_messages,
+            history_absent_members: progress.absent_members,
+            is_history_whole: (self.catch_up.is_done() && progress.is_whole).into(),
             history_messages_fetched: history.fetched_messages,
             history_messages_damaged: history.damaged_messages,
             ..status
         }
     }
 
-    fn is_history_whole(&self) -> bool {
-        self.catch_up.is_done() && self.exchange.as_ref().is_some_and(|it| it.round.is_whole())
+    /// Returns a long wait for the history that no earlier call has returned, without the members' names.
+    pub(crate) fn next_history_wait(&mut self) -> Option<HistoryWait> {
+        self.exchange.as_mut()?.fetch.wait_log.report.take()
     }
 }
 
@@ -199,7 +258,7 @@ impl Broadcast {
 
     pub(crate) fn on_capabilities(&mut self, fx: &Effects, from: NodeId, features: u64) {
         if let Some(exchange) = &mut self.exchange {
-            exchange.round.on_answer(fx, from, features & KEEPS_HISTORY != 0);
+            exchange.fetch.on_probe_answered(fx.now, from, features & KEEPS_HISTORY != 0);
         }
     }
 
@@ -210,50 +269,48 @@ impl Broadcast {
         }
     }
 
-    pub(super) fn on_history_chunk(&mut self, fx: &mut Effects, from: NodeId, chunk: &Chunk<'_>) {
+    pub(crate) fn on_history_chunk(&mut self, fx: &mut Effects, from: NodeId, chunk: &Chunk<'_>) {
         if let Some(exchange) = &mut self.exchange {
-            exchange.round.on_chunk(fx, &self.store, from, chunk);
+            exchange.fetch.on_chunk(fx, &mut self.store.ledger, from, chunk);
         }
     }
 
-    pub(super) fn on_new_neighbour(&mut self, fx: &Effects) {
-        self.exchange.iter_mut().for_each(|exchange| exchange.round.on_members_changed(fx.now));
+    pub(super) fn on_new_neighbour(&mut self, node: NodeId) {
+        self.exchange.iter_mut().for_each(|exchange| exchange.fetch.on_new_neighbour(node));
     }
 
     /// Call this at each flush.
     pub(crate) fn watch_history(&mut self, fx: &Effects, members_revision: u64) {
-        if self.exchange.is_none() {
-            return;
+        if let Some(exchange) = &mut self.exchange {
+            exchange.fetch.watch(fx, &self.store.ledger, self.catch_up.is_done(), members_revision);
+            self.watch_disk(fx);
         }
-        let can_fetch = self.can_fetch_history();
-        self.exchange.get_or_insert_default().round.watch(
-            fx.now,
-            &self.store.ledger,
-            can_fetch,
-            members_revision,
-        );
     }
 
     pub(super) fn tick_history(&mut self, fx: &mut Effects, members: Option<&dyn Reachability>) {
-        if !self.exchange.as_mut().is_some_and(|it| it.round.timer.take_if_due(fx.now)) {
+        self.tick_disk(fx, members);
+        if !self.exchange.as_mut().is_some_and(|it| it.fetch.timer.take_if_due(fx.now)) {
             return;
         }
 
-        let conditions = sources::Conditions {
-            can_fetch: self.can_fetch_history(),
+        let is_caught_up = self.catch_up.is_done();
+        let conditions = Conditions {
+            is_caught_up,
+            is_fetching_memory: !is_caught_up && self.has_messages_to_fetch(),
+            can_write: self.can_write(),
             gap_timeout: self.gap_timeout(fx),
             partition_wait: self.partition_wait(fx),
             age_max: self.retention_age(),
             links: &self.links,
             members,
         };
-        let Exchange { round, .. } = &mut **self.exchange.get_or_insert_default();
-        round.tick(fx, &mut self.store, &conditions);
+        if let Some(exchange) = &mut self.exchange {
+            exchange.fetch.tick(fx, &mut self.store, &conditions);
+        }
     }
 
-    /// Memory comes first, so that a new node is ready as soon as one without a history.
-    fn can_fetch_history(&self) -> bool {
+    fn can_write(&self) -> bool {
         let storage = self.delivery.as_ref().and_then(|delivery| delivery.storage.as_ref());
-        self.catch_up.is_done() && storage.is_none_or(Result::is_ok)
+        storage.is_none_or(Result::is_ok)
     }
 }

@@ -28,7 +28,7 @@ pub(super) const BACK_PRESSURE_FOR: Duration = Duration::from_millis(100);
 pub(super) const LONG_PAUSE: Duration = Duration::from_secs(1);
 
 /// The interval between waves, at first and during a long lag.
-pub(super) const RENEWAL: Duration = Duration::from_millis(50);
+pub(in crate::broadcast) const RENEWAL: Duration = Duration::from_millis(50);
 pub(super) const SLOW_RENEWAL: Duration = Duration::from_millis(250);
 /// How much earlier a node that is awake anyway renews a wave.
 const RENEWAL_SLACK: Duration = Duration::from_millis(25);

@@ -18,6 +18,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::history::NO_IDS;
 use super::successors::Successors;
 use super::{Entry, Ledger};
 use crate::ids::set::IdRange;
@@ -315,21 +316,20 @@ impl Ledger {
         }
     }
 
-    /// Returns the ids that were given up and are still missing.
+    /// Returns the ids that were reported as gaps and are still missing.
     pub(crate) fn given_up(&self) -> impl Iterator<Item = IdRange> {
         let ranges = self.entries().filter_map(|(origin, entry)| {
             Some(IdRange { origin, first: 1, more: entry.given_up.checked_sub(1)? })
         });
-        ranges.flat_map(|range| self.known().missing_in(range))
+        let unreported = self.history.as_ref().map_or(&NO_IDS, |history| &history.unreported);
+        let missing = ranges.flat_map(|range| self.known().missing_in(range));
+        missing.flat_map(|range| unreported.ids().missing_in(range))
     }
 
     /// Gives up the [saved](Gaps::saved) ids again, without a report. That stops at a message that is
     /// not restored yet. If it never reached the disk, it can still be fetched.
     pub(crate) fn restore_given_up(&mut self) {
         let mut saved = std::mem::take(&mut self.gaps.get_or_insert_default().saved);
-        if let Some(history) = self.history.as_mut().filter(|_| !saved.is_empty()) {
-            history.has_given_up_early = true;
-        }
         saved.sort_unstable_by_key(IdRange::first_id);
         saved.retain(|ids| {
             let is_next = ids.first - 1 <= self.entry(ids.origin).map_or(0, Entry::complete_up_to);

@@ -4,12 +4,17 @@
 //! frees the messages behind it. But it reports the gap only once the message is *abandoned* too, because
 //! another history may have it.
 
+use std::time::Duration;
+
 use super::{Date, Ledger};
-use crate::broadcast::history::{Cause, Loss, Run};
+use crate::broadcast::history::{Cause, HistorySize, Loss, Run};
+use crate::config::Limits;
 use crate::datagram::extension::Unsent;
 use crate::ids::Origin;
-use crate::ids::set::{Checksum, IdRange};
+use crate::ids::set::{Checksum, IdRange, IdSet};
 use crate::time::{Now, Wall};
+
+pub(super) static NO_IDS: IdSet = IdSet::EMPTY;
 
 impl Ledger {
     /// Records messages that the history has gained. Returns how many of them were unknown.
@@ -35,15 +40,14 @@ impl Ledger {
         unknown.iter().map(|ids| ids.more + 1).sum()
     }
 
-    /// Records that the driver has dropped a segment. What is older than its messages is not fetched either.
-    pub(crate) fn on_segment_dropped(&mut self, segment: u64) {
-        let Some(history) = &mut self.history else { return };
+    /// Records that the driver has dropped a segment, and returns the size of its messages.
+    pub(crate) fn on_segment_dropped(&mut self, segment: u64) -> u64 {
+        let Some(history) = &mut self.history else { return 0 };
         let runs = Vec::from_iter(history.runs.iter().filter(|run| run.place == segment).copied());
         runs.iter().for_each(|run| history.remove(segment, run.ids));
 
-        for Run { ids, newest, .. } in runs {
-            self.decline(IdRange { first: 1, more: ids.first + ids.more - 1, ..ids }, newest);
-        }
+        runs.iter().for_each(|run| self.on_dropped(run.ids, run.newest));
+        runs.iter().map(|run| run.bytes).sum()
     }
 
     /// Records that a replay has not found messages.
@@ -58,37 +62,60 @@ impl Ledger {
                 history.damaged_messages += ids.more + 1;
                 history.has_new_holes = true;
             }
-            Cause::Expired(before) => self.decline(ids, before.min(run.newest)),
-            Cause::Dropped => self.decline(ids, now.min(run.newest)),
+            Cause::Expired(before) => self.on_dropped(ids, before.min(run.newest)),
+            Cause::Dropped => self.on_dropped(ids, now.min(run.newest)),
         }
     }
 
-    /// Abandons those of `ids` that are not on disk, and never fetches them.
-    pub(crate) fn decline(&mut self, ids: IdRange, sent_by: Wall) {
-        self.abandon(ids, sent_by);
-        if let Some(history) = &mut self.history {
-            history.declined.extend(history.on_disk.ids().missing_in(ids));
+    /// Records that the history no longer reaches back to these ids, or to their sender's earlier ones.
+    fn on_dropped(&mut self, ids: IdRange, sent_by: Wall) {
+        let (Some(history), Some(last)) = (&mut self.history, ids.last_id()) else { return };
+        let all = IdRange { first: 1, more: last.sequence - 1, ..ids };
+        history.dropped.extend([all]);
+        history.set_date(last, sent_by);
+        self.abandon(all);
+    }
+
+    /// Whether the history could take older messages, without dropping others for their size or their senders.
+    pub(crate) fn history_has_room(&self, limits: &Limits) -> bool {
+        let ranges_max = HistorySize::short_of(limits.ledger_max() as u64) as usize;
+        self.history.as_ref().is_some_and(|it| it.size.has_room() && !it.exceeds(ranges_max))
+    }
+
+    /// Abandons the dropped messages that would not be fetched again: all if the history is full, and otherwise
+    /// those that were sent before `expiry`.
+    pub(crate) fn abandon_beyond_reach(&mut self, limits: &Limits, expiry: Wall) {
+        let has_room = self.history_has_room(limits);
+        let Some(history) = &self.history else { return };
+        let is_beyond = |ids: &IdRange| {
+            !has_room || history.dates.get(&ids.origin).is_some_and(|date| date.time < expiry)
+        };
+        let beyond = Vec::from_iter(history.dropped.ids().iter().filter(is_beyond));
+        beyond.into_iter().for_each(|ids| self.abandon(ids));
+    }
+
+    /// Like [`Ledger::abandon`], and remembers by when the messages had been sent, if that is known.
+    pub(crate) fn abandon_dated(&mut self, now: Now, ids: IdRange) {
+        let date = self.entry(ids.origin).map(|entry| entry.date);
+        if let (Some(history), Some(date), Some(last)) = (&mut self.history, date, ids.last_id())
+            && date.sequence >= last.sequence
+        {
+            history.set_date(last, now.wall - Duration::from_millis(date.age_ms(now.monotonic)));
         }
+        self.abandon(ids);
     }
 
     /// Ends the wait of subscriptions for those of `ids` that are not on disk, and reports the ones that
     /// were given up.
-    pub(crate) fn abandon(&mut self, ids: IdRange, sent_by: Wall) {
+    pub(crate) fn abandon(&mut self, ids: IdRange) {
         let Some(history) = &mut self.history else { return };
         let new = Vec::from_iter(history.unsettled(ids));
-        if new.is_empty() {
-            return;
-        }
-
         history.abandoned.extend(new.iter().copied());
-        history.version += 1;
-        let time = history.abandoned_by.entry(ids.origin).or_default();
-        *time = sent_by.max(*time);
+        history.version += u64::from(!new.is_empty());
 
-        let given_up = self.entry(ids.origin).map_or(0, |entry| entry.given_up);
-        let given_up = IdRange::spanning(ids.origin, 1, given_up);
-        let new = new.into_iter().filter_map(|ids| ids.common_with(given_up?));
-        for ids in Vec::from_iter(new.flat_map(|ids| self.known().missing_in(ids))) {
+        let unreported = Vec::from_iter(history.unreported.ids().common_with(ids));
+        history.unreported.subtract(ids);
+        for ids in Vec::from_iter(unreported.iter().flat_map(|ids| self.known().missing_in(*ids))) {
             self.gaps.get_or_insert_default().report(ids);
         }
     }
@@ -99,6 +126,26 @@ impl Ledger {
         let Some(history) = &mut self.history else { return gaps.report(ids) };
         history.version += 1;
         history.abandoned.ids().common_with(ids).for_each(|ids| gaps.report(ids));
+        history.unreported.extend(history.abandoned.ids().missing_in(ids));
+    }
+
+    /// Iterates over the parts of `ids` that are neither in memory nor on disk.
+    pub(crate) fn unstored(&self, ids: IdRange) -> impl Iterator<Item = IdRange> {
+        let on_disk = self.history.as_ref().map_or(&NO_IDS, |history| &history.on_disk);
+        self.held().missing_in(ids).flat_map(|ids| on_disk.ids().missing_in(ids))
+    }
+
+    /// Iterates over the other parts.
+    pub(crate) fn stored(&self, ids: IdRange) -> impl Iterator<Item = IdRange> {
+        let on_disk = self.history.as_ref().map_or(&NO_IDS, |history| &history.on_disk);
+        let only_on_disk = self.held().missing_in(ids).flat_map(|it| on_disk.ids().common_with(it));
+        only_on_disk.chain(self.held().common_with(ids))
+    }
+
+    /// Like [`Ledger::unstored`], without the ids that are being written.
+    pub(crate) fn lacking(&self, ids: IdRange) -> impl Iterator<Item = IdRange> {
+        let writing = self.history.as_ref().map_or(&NO_IDS, |history| &history.writing);
+        self.unstored(ids).flat_map(|ids| writing.ids().missing_in(ids))
     }
 
     /// Iterates over a sender's sought ids. They include awaited ones that a peer has evicted.

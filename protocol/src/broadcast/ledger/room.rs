@@ -20,7 +20,6 @@ use std::collections::BTreeMap;
 use super::{Horizon, Ledger};
 use crate::ids::set::IdRange;
 use crate::ids::{MessageId, Origin};
-use crate::time::Wall;
 
 /// Making room scans the ledger, so it frees this fraction of the capacity at a time.
 const STEP_DIVISOR: usize = 32;
@@ -90,7 +89,7 @@ impl Ledger {
 
     pub(super) fn forget(&mut self, origin: Origin) {
         self.give_up(origin, u64::MAX);
-        self.abandon(IdRange::starting_at(MessageId { origin, sequence: 1 }), Wall(0));
+        self.abandon(IdRange::starting_at(MessageId { origin, sequence: 1 }));
         self.history.iter_mut().for_each(|history| history.forget(origin));
         let Some(entry) = self.entries.remove(origin) else { return };
         self.holes -= entry.holes();
@@ -116,7 +115,7 @@ impl Ledger {
             self.give_up(origin, last);
             // Once they count as known, their gaps could not be reported.
             let holes = self.known().missing_in(IdRange { origin, first: 1, more: last - 1 });
-            Vec::from_iter(holes).into_iter().for_each(|ids| self.abandon(ids, Wall(u64::MAX)));
+            Vec::from_iter(holes).into_iter().for_each(|ids| self.abandon(ids));
             self.change(origin, |entry| entry.known.insert_range(entry.known.ranges()[0].0, last));
         }
     }

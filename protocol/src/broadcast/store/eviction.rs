@@ -94,7 +94,7 @@ pub(crate) trait Peers {
     fn may_lack(&self, record: &Record) -> bool;
 
     /// A message has left the queue. It `stays` if neighbours can go on fetching it.
-    fn on_left_log(&mut self, record: &Record, stays: bool);
+    fn on_left_queue(&mut self, record: &Record, stays: bool);
 }
 
 /// One step towards the limits.
@@ -134,7 +134,7 @@ impl Store {
             let is_deferred = step == Step::Evict && !needs_room && self.is_room_full(limits);
             if step == Step::PassOver || needs_room || is_deferred {
                 if is_in_log && let Some(record) = self.pop_log() {
-                    peers.on_left_log(&record, step == Step::PassOver);
+                    peers.on_left_queue(&record, step == Step::PassOver);
                     self.pass_over(slot, record);
                 }
                 if step == Step::Expire {
@@ -161,7 +161,7 @@ impl Store {
                 && record.is_own()
                 && self.should_spare(&record, limits, peers);
             if is_in_log {
-                peers.on_left_log(&record, is_spared);
+                peers.on_left_queue(&record, is_spared);
             }
 
             self.unread -= u64::from(!record.read);
@@ -270,7 +270,7 @@ impl Peers for () {
         false
     }
 
-    fn on_left_log(&mut self, _: &Record, _: bool) {}
+    fn on_left_queue(&mut self, _: &Record, _: bool) {}
 }
 
 #[cfg(test)]

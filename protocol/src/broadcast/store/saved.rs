@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::{Arrival, Date, Record, SentCopies, Slot, Store};
-use crate::broadcast::history::{Abandoned, History, Saved};
+use crate::broadcast::history::{History, Saved, SavedPast};
 use crate::config::RELAYS_MAX;
 use crate::datagram::extension::{Head, Unsent};
 use crate::datagram::{codec, path};
@@ -49,7 +49,7 @@ type Incarnations = (Incarnation, Incarnation);
 type Details<'a> = (Vec<Incarnations>, Vec<(&'a str, Stamp)>);
 /// What follows [`Details`] since release 0.1.5: the ids that were given up.
 type GivenUp = Vec<IdRange>;
-/// What follows [`Abandoned`] since release 0.3.0: the indexes of the messages in the waiting room.
+/// What follows [`SavedPast`] since release 0.3.0: the indexes of the messages in the waiting room.
 type Room = Vec<u64>;
 /// A sender's highest stamp, followed by the [`Date`] of its last evicted message: sequence number,
 /// send time, and age in milliseconds.
@@ -75,7 +75,7 @@ impl Store {
     }
 
     /// Encodes what is known about the messages that are not stored: [`Evicted`], [`Senders`],
-    /// [`Details`], [`GivenUp`] and [`Abandoned`], and then the [`Room`]. `stamp_floor` is the lowest
+    /// [`Details`], [`GivenUp`] and [`SavedPast`], and then the [`Room`]. `stamp_floor` is the lowest
     /// stamp for the next message.
     pub(crate) fn save_evicted(&self, now: Monotonic, stamp_floor: u64) -> Vec<u8> {
         let gone = self.known().iter().flat_map(|range| self.held().missing_in(range));
@@ -94,7 +94,7 @@ impl Store {
 
         let details: Details<'_> = (incarnations.to_vec(), self.lacking_heads().collect());
         let given_up: GivenUp = self.ledger.given_up().collect();
-        let abandoned = self.ledger.history.as_deref().map(History::save_abandoned);
+        let past = self.ledger.history.as_deref().map(History::save_past);
 
         codec::encode(&(
             evicted,
@@ -102,7 +102,7 @@ impl Store {
             no_floor(),
             details,
             given_up,
-            abandoned.unwrap_or_default(),
+            past.unwrap_or_default(),
             self.save_room(),
         ))
     }
@@ -125,7 +125,7 @@ impl Store {
             (horizon, senders),
             (incarnations, unknown),
             given_up,
-            abandoned,
+            past,
             room,
         ) = decoded.ok_or(RestoreError::Evicted)?;
         // The index must have room to grow.
@@ -139,7 +139,7 @@ impl Store {
         }
         self.ledger.gaps.get_or_insert_default().saved = given_up;
         if let Some(history) = &mut self.ledger.history {
-            history.restore_abandoned(abandoned);
+            history.restore_past(past);
         }
         self.restore_room(room);
 
@@ -250,7 +250,7 @@ fn no_floor() -> Stamp {
 /// first parts.
 fn decode_evicted(
     mut bytes: &[u8],
-) -> Option<(Evicted, Senders, Details<'_>, GivenUp, Abandoned, Room)> {
+) -> Option<(Evicted, Senders, Details<'_>, GivenUp, SavedPast, Room)> {
     fn next<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8], if_absent: Option<T>) -> Option<T> {
         if bytes.is_empty() {
             return if_absent;
@@ -267,14 +267,14 @@ fn decode_evicted(
     next(&mut bytes, Some(no_floor()))?;
     let (spans, unknown): Details<'_> = next(&mut bytes, Some((Vec::from_iter(span), Vec::new())))?;
     let given_up: GivenUp = next(&mut bytes, Some(Vec::new()))?;
-    let abandoned: Abandoned = next(&mut bytes, Some(Abandoned::default()))?;
+    let past: SavedPast = next(&mut bytes, Some(SavedPast::default()))?;
     let room: Room = next(&mut bytes, Some(Vec::new()))?;
 
     let is_valid = senders.len() == ranges.len()
         && ranges.iter().chain(&given_up).all(|range| range.last().is_some())
         && spans.iter().all(|(low, high)| low <= high)
         && unknown.iter().all(|(topic, stamp)| Head::is_valid(topic, *stamp));
-    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up, abandoned, room))
+    is_valid.then_some((evicted, (horizon, senders), (spans, unknown), given_up, past, room))
 }
 
 /// Decodes and validates the result of [`Store::save_message`]. Also returns its flags.

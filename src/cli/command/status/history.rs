@@ -24,6 +24,8 @@ pub(super) fn json(
             message_count: gauge("history_messages")?,
             missing_count: gauge("history_missing_messages")?,
             unobtainable_count: gauge("history_unobtainable_messages")?,
+            excluded_count: gauge("history_excluded_messages"),
+            absent_count: gauge("history_absent_members"),
             bytes: gauge("history_bytes")?,
             limit_bytes: gauge("history_limit_bytes").filter(|bytes| *bytes > 0)?,
             age_us: gauge("history_age_us")?,
@@ -37,14 +39,7 @@ pub(super) fn json(
 
 pub(super) fn text(nodes: &[api::NodeHistory]) -> String {
     let line = |it: &api::NodeHistory| {
-        let state = match it.missing_count {
-            _ if it.is_whole && it.unobtainable_count == 0 => "whole".into(),
-            _ if it.is_whole => {
-                format!("whole, but for {} that no member has", it.unobtainable_count)
-            }
-            0 => "being compared".into(),
-            missing => format!("{missing} more to fetch"),
-        };
+        let state = state(it);
         format!(
             "{} has {} of the last {}, in {} of {} MiB; {state}",
             node_text(it.node, it.name.as_deref()),
@@ -55,4 +50,19 @@ pub(super) fn text(nodes: &[api::NodeHistory]) -> String {
         )
     };
     listed("history", nodes.iter().map(line).collect())
+}
+
+fn state(history: &api::NodeHistory) -> String {
+    let &api::NodeHistory { is_whole, missing_count, unobtainable_count, .. } = history;
+    let [excluded, absent] =
+        [history.excluded_count, history.absent_count].map(Option::unwrap_or_default);
+
+    match () {
+        () if is_whole && unobtainable_count == 0 => "whole".into(),
+        () if is_whole => format!("whole, but for {unobtainable_count} that no member has"),
+        () if absent > 0 => format!("waiting for {}", count(absent, "absent member")),
+        () if missing_count > 0 => format!("{missing_count} more to fetch"),
+        () if excluded > 0 => format!("its disk has no room for {excluded} more"),
+        () => "being compared".into(),
+    }
 }

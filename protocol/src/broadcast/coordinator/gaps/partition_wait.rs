@@ -28,9 +28,9 @@ use crate::report::PartitionWait;
 use crate::time::Monotonic;
 
 /// By default, a node waits this many gap timeouts for a partition to heal, or for a neighbour.
-pub(super) const TIMEOUTS_DEFAULT: u32 = 60;
+pub(in crate::broadcast) const TIMEOUTS_DEFAULT: u32 = 60;
 /// A wait is reported after this many gap timeouts, which any missing message may take.
-const UNREPORTED_TIMEOUTS: u32 = 2;
+pub(in crate::broadcast) const UNREPORTED_TIMEOUTS: u32 = 2;
 /// The most absent members besides the sender that one wait remembers. One is enough to continue it.
 const ABSENT_MAX: usize = 32;
 
@@ -42,7 +42,7 @@ pub(crate) trait Reachability {
     fn address(&self, node: NodeId) -> Option<PeerAddr>;
     /// The members that are unreachable, and since when.
     fn unreachable(&self) -> Vec<(NodeId, Monotonic)>;
-    /// The other members that have not ended.
+    /// The other members that have not ended. Some may have left.
     fn others(&self) -> Vec<NodeId>;
     /// Whether any other member is alive or missing.
     fn has_other_members(&self) -> bool;
@@ -56,10 +56,18 @@ pub(crate) enum Presence {
     Listed,
     /// Since this time, it has had a verdict, or this node's link to it has not worked.
     Unreachable(Monotonic),
-    /// It has left, was replaced, or an operator has removed it.
+    /// It stopped cleanly at this time. Its memory is gone, but it may return with its history.
+    Left(Monotonic),
+    /// It was replaced, or an operator has removed it.
     Ended,
     /// Its record has expired, or never arrived.
     Unknown,
+}
+
+impl Presence {
+    pub(crate) fn is_reachable(self) -> bool {
+        matches!(self, Self::Linked | Self::Listed)
+    }
 }
 
 impl Broadcast {
@@ -199,6 +207,7 @@ impl PartitionWaits {
                 Presence::Linked | Presence::Listed if !members.is_current(sender.origin) => {
                     Presence::Ended
                 }
+                Presence::Left(_) => Presence::Ended,
                 presence => presence,
             };
             let mut silence = Silence { times, sender, presence };
@@ -216,7 +225,7 @@ impl PartitionWaits {
 
             let mut wait = waits.remove(&sender.origin).unwrap_or_default();
             let had_absent = !wait.absent.is_empty();
-            if matches!(silence.presence, Presence::Linked | Presence::Listed) {
+            if silence.presence.is_reachable() {
                 wait.absent.clear();
             } else {
                 wait.drop_returned(times, members);

@@ -13,7 +13,8 @@ use crate::broadcast::store::Store;
 use crate::broadcast::transport::Transport;
 use crate::datagram::codec;
 use crate::datagram::history::{
-    Catalogue, PAGE_BYTES, PageHeader, PageId, WINDOW_BYTES, WantHistory, Wanted,
+    CATALOGUE_RANGES_MAX, Catalogue, PAGE_BYTES, PageHeader, PageId, WINDOW_BYTES, WantHistory,
+    Wanted,
 };
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
@@ -28,8 +29,6 @@ const WINDOWS: usize = 4;
 const PAGES_MAX: usize = 32;
 /// A stream ends after this long without a request.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// The most ranges in a catalogue. The oldest are left out.
-const CATALOGUE_RANGES_MAX: usize = 400_000;
 
 /// The loading of one page. Not a stable API.
 #[derive(Debug)]

@@ -1,0 +1,25 @@
+//! Tells the holes in a history from what precedes it.
+//!
+//! A new host lacks all that the cluster dropped before it joined, which is no loss.
+
+use super::Store;
+use crate::ids::MessageId;
+use crate::ids::set::IdRange;
+
+impl Store {
+    /// Whether these missing ids directly follow a message in the history. A retained value does not count,
+    /// because it outlives the messages after it.
+    pub(crate) fn is_hole_in_history(&self, ids: IdRange) -> bool {
+        let previous = MessageId { sequence: ids.first - 1, ..ids.first_id() };
+        self.ledger.history.as_ref().is_some_and(|history| history.on_disk.ids().contains(previous))
+            && self.get(previous).is_none_or(|record| record.first_copy().retained().is_none())
+    }
+
+    /// Returns how many messages are in holes of the history that no member could fill.
+    pub(crate) fn unobtainable(&self) -> u64 {
+        let Some(history) = &self.ledger.history else { return 0 };
+        let holes = history.abandoned.ids().iter().filter(|ids| self.is_hole_in_history(*ids));
+        let within_reach = holes.flat_map(|ids| history.dropped.ids().missing_in(ids));
+        within_reach.fold(0, |sum, ids| sum.saturating_add(ids.more).saturating_add(1))
+    }
+}
