@@ -11,6 +11,7 @@ use crate::network::{Record, StateDir};
 pub(super) mod cursor_format;
 mod guard;
 mod handler;
+mod session;
 mod stop;
 
 pub(super) use handler::{Handler, Job};

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, bounded, never};
+use gossip_node::runtime::clock;
 use nix::sys::signal::Signal;
 use rustix::process::{WaitOptions, wait};
 
@@ -15,6 +16,10 @@ use crate::platform;
 
 /// How long a command may take to stop after a signal, unless it chooses otherwise.
 pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Signals within this time of the first count as one. `timeout`, for example, signals its child
+/// and then its whole process group.
+const DUPLICATE_WINDOW: Duration = Duration::from_millis(100);
 
 /// How long to sleep when there are no children to reap.
 const CHILDREN_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,6 +34,8 @@ const CANNOT_WATCH: &str = "cannot install the signal handler";
 pub(crate) struct Interrupt {
     /// Set by the first signal and never cleared.
     pub(crate) seen: Arc<AtomicBool>,
+    /// Set by a later signal that is no duplicate of the first.
+    repeated: Arc<AtomicBool>,
     /// Receives one message per signal, unless one is already pending.
     pub(crate) signals: Receiver<()>,
 }
@@ -37,6 +44,11 @@ impl Interrupt {
     /// Whether a signal was received.
     pub(crate) fn seen(&self) -> bool {
         self.seen.load(Ordering::SeqCst)
+    }
+
+    /// Whether a second signal was received.
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.repeated.load(Ordering::SeqCst)
     }
 }
 
@@ -73,8 +85,9 @@ pub(crate) fn watch_with_timeout(timeout: Duration) -> Result<Interrupt, Error> 
     watch_and(timeout, || {})
 }
 
-/// Like [`watch`], for a command that waits for file descriptors. A signal also sets the latch.
-pub(crate) fn watch_with_latch() -> Result<(Interrupt, Latch), Error> {
+/// Like [`watch_with_timeout`], for a command that waits for file descriptors. A signal also sets
+/// the latch.
+pub(crate) fn watch_with_latch(timeout: Duration) -> Result<(Interrupt, Latch), Error> {
     let latch = Latch::new().map_err(|error| {
         Error::failed(
             CANNOT_WATCH,
@@ -83,19 +96,25 @@ pub(crate) fn watch_with_latch() -> Result<(Interrupt, Latch), Error> {
         )
     })?;
     let shared = latch.clone();
-    Ok((watch_and(STOP_TIMEOUT, move || shared.set())?, latch))
+    Ok((watch_and(timeout, move || shared.set())?, latch))
 }
 
 fn watch_and(timeout: Duration, then: impl Fn() + Send + 'static) -> Result<Interrupt, Error> {
     let seen = Arc::new(AtomicBool::new(false));
+    let repeated = Arc::new(AtomicBool::new(false));
     let (sender, signals) = bounded(1);
-    let flag = Arc::clone(&seen);
+    let interrupt = Interrupt { seen: Arc::clone(&seen), repeated: Arc::clone(&repeated), signals };
+
+    let mut first_at = None;
     call(timeout, move || {
-        flag.store(true, Ordering::SeqCst);
+        let now = clock::monotonic();
+        repeated
+            .store(now.since(*first_at.get_or_insert(now)) > DUPLICATE_WINDOW, Ordering::SeqCst);
+        seen.store(true, Ordering::SeqCst);
         let _ = sender.try_send(());
         then();
     })?;
-    Ok(Interrupt { seen, signals })
+    Ok(interrupt)
 }
 
 /// Runs `what` on a separate thread for each termination signal, and ends the process `timeout`

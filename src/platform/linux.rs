@@ -16,8 +16,10 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use nix::spawn::PosixSpawnFlags;
 use nix::sys::signal::SigSet;
 use nix::sys::socket::getsockopt;
+use nix::unistd::{self, getpgid, getsid};
 use nix::{getsockopt_impl, libc, sockopt_impl};
 use procfs::FromRead;
 use procfs::process::Stat;
@@ -42,6 +44,30 @@ pub(crate) use ports::{tcp_port_holder, udp_port_holder};
 pub(crate) use task_limits::task_limits;
 
 pub(crate) const DESCRIPTORS_DIRECTORY: &str = "/proc/self/fd";
+
+/// Makes a child the leader of a new session. nix has no name for this flag.
+pub(crate) const SPAWN_SESSION: PosixSpawnFlags =
+    PosixSpawnFlags::from_bits_retain(libc::POSIX_SPAWN_SETSID as libc::c_int);
+
+/// Shell commands that kill the process groups of `$session`, except for its leader's. They search
+/// again while they find new ones, up to `$searches` times. They need no other program, and skip a
+/// `/proc` of another pid namespace.
+///
+/// In `stat`, the state, parent, group and session follow the name, which may span several lines.
+pub(crate) const KILL_SESSION_SCRIPT: &str = r#"[ /proc/self -ef "/proc/$$" ] || exit
+killed=" $session " known=
+while [ "$killed" != "$known" ] && [ $((searches -= 1)) -ge 0 ]; do
+  known=$killed
+  for stat in /proc/[0-9]*/stat; do
+    fields=
+    while read -r line; do fields=${line##*) }; done < "$stat"
+    set -- $fields
+    [ "$4" = "$session" ] || continue
+    case $killed in *" $3 "*) continue ;; esac
+    kill -s KILL -- "-$3"
+    killed="$killed$3 "
+  done
+done"#;
 
 /// Holds a few dozen inotify events.
 const EVENTS_BYTES: usize = 4_096;
@@ -82,6 +108,23 @@ pub(crate) fn process_arguments(pid: u32) -> Vec<OsString> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     let words = line.split(|byte| *byte == 0).filter(|word| !word.is_empty());
     words.map(|word| OsString::from_vec(word.to_vec())).collect()
+}
+
+/// The process group of each process in a session, except for zombies.
+pub(crate) fn session_groups(session: Pid) -> Vec<Pid> {
+    // System calls decide, because `/proc` may belong to another pid namespace. These are nix's,
+    // since rustix does not expect the 0 that stands for a session outside this namespace.
+    let group_of = |pid: u32| {
+        let id = Some(unistd::Pid::from_raw(pid.try_into().ok()?));
+        let is_member = getsid(id).ok()?.as_raw() == session.as_raw_pid();
+        if !is_member || process(pid).ok()?.state == State::Exited {
+            return None;
+        }
+        Pid::from_raw(getpgid(id).ok()?.as_raw())
+    };
+
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| group_of(entry.file_name().to_str()?.parse().ok()?)).collect()
 }
 
 /// Sends a signal if `verify` succeeds.

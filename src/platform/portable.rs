@@ -13,6 +13,7 @@
 //! | A process is identified by its pid and | its start time in clock ticks | its start time in seconds |
 //! | A signal, after checking that and the `run-node` argument | goes through a pidfd | goes to the pid immediately afterwards |
 //! | A node's configuration, and a handler's payload | memfd | An unlinked temporary file with mode 600 |
+//! | A handler is killed with | Its session | Its process group |
 //! | Changes to a network's record | inotify | Polled every 50 ms |
 //! | Signals ignored at startup, as under `nohup` | Read from `/proc` | Found by running `/bin/sh` once |
 //! | The process that has a busy port | Named in the error | Not named |
@@ -54,6 +55,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+use nix::spawn::PosixSpawnFlags;
 use nix::sys::select::{FD_SETSIZE, FdSet, select};
 use nix::sys::time::TimeVal;
 use rustix::io::Errno;
@@ -64,6 +66,12 @@ pub(crate) use super::signal_probe::ignored_signals;
 use super::{Pipe, Process, State, TaskLimit};
 
 pub(crate) const DESCRIPTORS_DIRECTORY: &str = "/dev/fd";
+
+/// Only a new process group, which can be signalled without a list of processes.
+pub(crate) const SPAWN_SESSION: PosixSpawnFlags = PosixSpawnFlags::POSIX_SPAWN_SETPGROUP;
+
+/// [`SPAWN_SESSION`] starts no session.
+pub(crate) const KILL_SESSION_SCRIPT: &str = "";
 
 /// How often a [`Watch`] checks for changes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
@@ -133,6 +141,11 @@ fn list_reliably(
         thread::park_timeout(LIST_RETRY_DELAY);
     }
     Err(io::Error::other("the process table cannot be read"))
+}
+
+/// [`SPAWN_SESSION`] starts no session.
+pub(crate) fn session_groups(_: Pid) -> Vec<Pid> {
+    Vec::new()
 }
 
 /// There is no pidfd to pin the process. The wrong process gets the signal only if the pid is

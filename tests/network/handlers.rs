@@ -7,7 +7,7 @@ use std::process::Command;
 use rustix::process::Signal;
 
 use crate::follow::{Background, followed, parse, send_numbers, texts};
-use crate::harness::{Lab, Lines, finish};
+use crate::harness::{Lab, Lines, finish, signal, wait_for};
 
 /// Builds a command that follows node 1, with `script` as its handler.
 fn exec(lab: &Lab, arguments: &str, script: &str) -> Command {
@@ -70,6 +70,84 @@ fn handler_dies_with_its_follower() {
         assert_eq!((run.code, &*run.stdout), (None, ""), "{line}");
     }
     assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["apple"]);
+}
+
+/// A child in a process group of its own, which ignores SIGTERM and keeps the follower's stdout open.
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn under_timeout(first: &str) -> String {
+    format!(r#"timeout 600 sh -c "trap '' TERM; {first}; tail -f /dev/null"; echo late"#)
+}
+
+#[test]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn other_process_groups_die_with_the_follower() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 apple");
+
+    let run = finish(exec(&lab, "", &under_timeout("kill -s KILL $PPID")).spawn().unwrap());
+    assert_eq!((run.code, &*run.stdout), (None, ""));
+}
+
+/// The stop keeps the handler from running again, and waits no longer than the timeout.
+#[test]
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+#[ignore = "slow"]
+fn other_process_groups_end_at_the_timeout() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 apple");
+
+    let script = under_timeout("kill -s TERM $PPID");
+    let run = finish(exec(&lab, "--exec-timeout 300ms", &script).spawn().unwrap());
+    assert_eq!((run.code, &*run.stdout), (Some(0), ""));
+}
+
+/// The handler stops its follower, and then works on for a while.
+#[test]
+#[ignore = "slow"]
+fn stop_waits_for_the_running_handler() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --member-table on");
+    send_numbers(&lab, "1", 1..=2);
+
+    let script = "kill -s TERM $PPID; sleep 3; echo finished";
+    let followers = ["follow-messages 1 --cursor cursor", "follow-members 1"]
+        .map(|line| lab.command(&format!("{line} --exec")).arg(script).spawn().unwrap());
+    for follower in followers {
+        assert_eq!(finish(follower).ok("a stop"), "finished\n");
+    }
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["2"]);
+}
+
+#[test]
+fn second_signal_ends_the_running_handler() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 apple");
+
+    let script = "kill -s TERM $PPID; tail -f /dev/null";
+    let child = exec(&lab, "--cursor cursor --exec-timeout 1h", script).spawn().unwrap();
+    let mut follower = Background::of(child, "waiting").child;
+    wait_for("the follower to exit", || {
+        // A signal right after the first counts as its duplicate.
+        signal(follower.id().try_into().unwrap(), Signal::TERM);
+        follower.try_wait().unwrap().is_some()
+    });
+
+    assert_eq!(follower.wait().unwrap().code(), Some(0));
+    assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["apple"]);
+}
+
+/// The follower ignores SIGPIPE, as every Rust program does. A handler's pipelines rely on it.
+#[test]
+fn handler_gets_sigpipe() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 apple");
+
+    let script = "sh -c 'kill -s PIPE $$; echo ignored'; echo finished";
+    assert_eq!(finish(exec(&lab, "-n 1", script).spawn().unwrap()).ok("--exec"), "finished\n");
 }
 
 /// The first run leaves a process behind, which answers after the second has killed the follower.

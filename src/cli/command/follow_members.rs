@@ -34,8 +34,9 @@ It warns while the node's member table is incomplete.
 Use it to reload a proxy once, instead of once per member.
 
 --exec runs COMMAND with `sh -c` for each event, one at a time, instead of printing it. A run that
-fails or exceeds --exec-timeout is repeated with backoff until it succeeds. The event is on stdin
-as JSON, and in the environment:
+fails or exceeds --exec-timeout is repeated with backoff until it succeeds. A stop waits for the
+running handler, unless a second signal follows. The event is on stdin as JSON, and in the
+environment:
 
   GOSSIP_EVENT       joined, updated, left, failed, forgotten or listed
   GOSSIP_ATTEMPT     1 for the first run
@@ -99,7 +100,8 @@ impl Report {
 
 /// Delivers events until a signal, a closed stdout, `--count` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    let stop = Stop::watch(args.timeout)?;
+    let handler = args.exec.as_deref().map(|it| Handler::new(it, args.exec_timeout, global.json));
+    let stop = Stop::watch(args.timeout, handler.as_ref())?;
     let node = args.node.local(global)?;
     let record = StateDir::from_env()?.load(&global.network)?;
     let (connection, first) = Connection::open(&record, node, &Follower::default())?;
@@ -114,7 +116,6 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let spawned = thread::Builder::new().name("follow".into()).spawn(read);
     spawned.map_err(|error| Error::no_thread(&cannot_follow(node), &error))?;
 
-    let handler = args.exec.as_deref().map(|it| Handler::new(it, args.exec_timeout, global.json));
     let zone = TimeZone::system();
     let mut delivered = 0;
     let mut owes_marker = args.mark_listed;

@@ -86,8 +86,9 @@ ORIGIN is the sending node's number, the times are RFC 3339, and BYTES is the pa
 REPLAYED is true for a message that the node had before the command connected, or fetched while
 catching up after its start.
 
-At --exec-timeout, the handler's process group gets SIGTERM, and SIGKILL a second later. When this
-command is stopped, a running handler has 2 s to finish. If this command is killed, so is that
+A stop, by a signal or --timeout, waits for the running handler until --exec-timeout. At that
+timeout or a second signal, the handler's processes get SIGTERM, and SIGKILL a second later. If this
+command is killed, so are they. They are the handler's session on Linux, and otherwise its process
 group. With --json, the handler's stdout goes to stderr, and each document is printed once the
 handler has succeeded.
 
@@ -165,7 +166,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         .map(|command| Handler::new(command, args.exec_timeout, global.json).holding(lock));
 
     platform::keep_freed_memory();
-    let stop = Stop::watch(args.timeout)?;
+    let stop = Stop::watch(args.timeout, handler.as_ref())?;
     let mut consumer = Consumer {
         global,
         args,

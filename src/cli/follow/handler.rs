@@ -1,20 +1,19 @@
 //! `--exec`: runs a shell command for each event.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command};
-use std::thread;
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 use rustix::io::{FdFlags, fcntl_setfd};
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::guard::{ENLIST, Guard};
+use super::session::{Session, Stdout};
 use super::stop::Stop;
 use crate::cli::error::reason;
 use crate::cli::output;
@@ -24,13 +23,6 @@ use crate::platform;
 /// The bounds of the time between two runs for the same event, which doubles.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
-/// How long a run may go on once the command should stop.
-const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time between SIGTERM and SIGKILL.
-const TERM_TIMEOUT: Duration = Duration::from_secs(1);
-/// The bounds of the time between two checks for the handler's exit.
-const POLL_MIN: Duration = Duration::from_micros(200);
-const POLL_MAX: Duration = Duration::from_millis(20);
 
 const EVENT: &str = "GOSSIP_EVENT";
 const ATTEMPT: &str = "GOSSIP_ATTEMPT";
@@ -47,12 +39,27 @@ pub(crate) struct Job<'a> {
     pub(crate) stdin: &'a [u8],
 }
 
+impl Job<'_> {
+    /// The environment of this process, with the job's variables.
+    fn environment(&self, attempt: u64) -> BTreeMap<OsString, OsString> {
+        let mut environment = BTreeMap::from_iter(std::env::vars_os());
+        environment.insert(EVENT.into(), self.event.into());
+        environment.insert(ATTEMPT.into(), attempt.to_string().into());
+        for (name, value) in &self.variables {
+            match value {
+                Some(value) => environment.insert(name.into(), value.into()),
+                None => environment.remove(OsStr::new(name)),
+            };
+        }
+        environment
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Handler<'a> {
     command: &'a str,
     timeout: Duration,
-    /// Whether the handler's stdout goes to stderr.
-    spares_stdout: bool,
+    stdout: Stdout,
     lock: Option<File>,
     /// It starts with the first run.
     guard: RefCell<Option<Guard>>,
@@ -60,12 +67,18 @@ pub(crate) struct Handler<'a> {
 
 impl<'a> Handler<'a> {
     pub(crate) fn new(command: &'a str, timeout: Duration, spares_stdout: bool) -> Self {
-        Self { command, timeout, spares_stdout, lock: None, guard: RefCell::default() }
+        let stdout = if spares_stdout { Stdout::ToStderr } else { Stdout::Inherited };
+        Self { command, timeout, stdout, lock: None, guard: RefCell::default() }
     }
 
     /// If this process dies, `lock` stays open until the handler has been killed.
     pub(crate) fn holding(self, lock: Option<File>) -> Self {
         Self { lock, ..self }
+    }
+
+    /// How long a run may take.
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// Returns `false` if the command was stopped before a run succeeded.
@@ -92,24 +105,18 @@ impl<'a> Handler<'a> {
     /// The error completes the sentence "the handler …".
     fn run(&self, job: &Job<'_>, attempt: u64, stop: &Stop) -> Result<(), String> {
         let spawned = self.spawn(job, attempt);
-        let mut child = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
-        let pid = Pid::from_child(&child);
+        let session = spawned.map_err(|error| format!("cannot start: {}", reason(&error)))?;
 
         let deadline = clock::monotonic() + self.timeout;
-        let has_exited = exits(pid, deadline, &|| stop.is_requested())
-            || exits(pid, deadline.min(clock::monotonic() + FINISH_TIMEOUT), &|| false);
+        let has_exited = session.exits(deadline, || stop.is_requested())
+            || finishes_during_stop(&session, job, deadline, stop);
         if !has_exited {
-            // The child has not been reaped, so the group's id cannot have been reused.
-            let _ = kill_process_group(pid, Signal::TERM);
-            exits(pid, clock::monotonic() + TERM_TIMEOUT, &|| false);
-            let _ = kill_process_group(pid, Signal::KILL);
-            // It may have left its group.
-            let _ = child.kill();
+            session.end();
         }
 
         self.guard.borrow_mut().iter_mut().for_each(Guard::on_handler_exited);
-        match child.wait() {
-            _ if !has_exited && stop.is_requested() => Err("was interrupted".into()),
+        match session.wait() {
+            _ if !has_exited && stop.is_forced() => Err("was interrupted".into()),
             _ if !has_exited => Err(format!("timed out after {}", time::exact(self.timeout))),
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(format!("failed with {status}")),
@@ -117,7 +124,7 @@ impl<'a> Handler<'a> {
         }
     }
 
-    fn spawn(&self, job: &Job<'_>, attempt: u64) -> io::Result<Child> {
+    fn spawn(&self, job: &Job<'_>, attempt: u64) -> io::Result<Session> {
         let mut slot = self.guard.borrow_mut();
         let running = slot.take().and_then(|mut guard| guard.is_running().then_some(guard));
         let guard = slot.insert(running.map_or_else(|| Guard::spawn(self.lock.as_ref()), Ok)?);
@@ -128,36 +135,28 @@ impl<'a> Handler<'a> {
         let path = format!("{}/{}", platform::DESCRIPTORS_DIRECTORY, stdin.as_raw_fd());
         let script = format!("{ENLIST} && exec <{path} || exit; {}", self.command);
 
-        let mut shell = Command::new("/bin/sh");
-        // In a group of its own, so that a timeout also ends what the shell has started.
-        shell.arg("-c").arg(script).process_group(0).env(ATTEMPT, attempt.to_string());
-        shell.env(EVENT, job.event);
-        for (name, value) in &job.variables {
-            match value {
-                Some(value) => shell.env(name, value),
-                None => shell.env_remove(name),
-            };
-        }
-
-        if self.spares_stdout {
-            shell.stdout(io::stderr());
-        }
-        shell.stdin(guard.pipe()?).spawn()
+        Session::spawn(&script, &job.environment(attempt), guard.pipe()?, self.stdout)
     }
 }
 
-/// Returns whether a child exits before the deadline, without reaping it.
-fn exits(pid: Pid, deadline: Monotonic, gives_up: &dyn Fn() -> bool) -> bool {
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    let began = clock::monotonic();
-    while matches!(waitid(WaitId::Pid(pid), options), Ok(None)) {
-        let now = clock::monotonic();
-        if now >= deadline || gives_up() {
-            return false;
-        }
-        thread::park_timeout((now.since(began) / 8).clamp(POLL_MIN, POLL_MAX));
+/// Lets a run use the rest of its time, because an interrupted run would be repeated after a restart.
+fn finishes_during_stop(
+    session: &Session,
+    job: &Job<'_>,
+    deadline: Monotonic,
+    stop: &Stop,
+) -> bool {
+    let left = deadline.since(clock::monotonic());
+    if left.is_zero() {
+        return false;
     }
-    true
+
+    output::note(&format!(
+        "waiting up to {} for the handler of {}; a second Ctrl-C or SIGTERM ends it",
+        time::span(left),
+        job.subject
+    ));
+    session.exits(deadline, || stop.is_forced())
 }
 
 #[cfg(test)]

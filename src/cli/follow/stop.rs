@@ -8,6 +8,7 @@ use crossbeam_channel::{Receiver, RecvError, never, select};
 use gossip_node::runtime::clock;
 use gossip_protocol::Monotonic;
 
+use super::Handler;
 use crate::cli::interrupt::{self, Interrupt};
 use crate::cli::latch::Latch;
 use crate::cli::{Error, output};
@@ -24,8 +25,14 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    pub(crate) fn watch(timeout: Option<Duration>) -> Result<Self, Error> {
-        let (interrupt, latch) = interrupt::watch_with_latch()?;
+    /// `timeout` is that of the command. Its stop may take longer by the timeout of `handler`.
+    pub(crate) fn watch(
+        timeout: Option<Duration>,
+        handler: Option<&Handler<'_>>,
+    ) -> Result<Self, Error> {
+        let run_timeout = handler.map_or(Duration::ZERO, Handler::timeout);
+        let stop_timeout = interrupt::STOP_TIMEOUT.saturating_add(run_timeout);
+        let (interrupt, latch) = interrupt::watch_with_latch(stop_timeout)?;
         let shared = latch.clone();
         Ok(Self {
             interrupt,
@@ -38,6 +45,11 @@ impl Stop {
 
     pub(crate) fn is_requested(&self) -> bool {
         self.interrupt.seen() || self.has_reader_left.get() || self.has_timed_out()
+    }
+
+    /// Whether the command should stop without waiting for its handler.
+    pub(super) fn is_forced(&self) -> bool {
+        self.interrupt.is_repeated()
     }
 
     pub(crate) fn has_reader_left(&self) -> bool {

@@ -86,7 +86,7 @@ pub(super) fn run(
     let record = StateDir::from_env()?.load(&global.network)?;
     let mut client = options.connect_for_stream(&record, node)?;
     let limit = Limit::of(&mut client, node)?;
-    let (interrupt, signalled) = interrupt::watch_with_latch()?;
+    let (interrupt, signalled) = interrupt::watch_with_latch(interrupt::STOP_TIMEOUT)?;
     platform::keep_freed_memory();
     // A short line is read to its end in any case, so that the error can give its length.
     let input = Input::new(stdin(), limit.bytes_max().max(EXCERPT_BYTES_MAX));
