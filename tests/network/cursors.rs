@@ -46,6 +46,26 @@ fn killed_follower_resumes() {
     assert_eq!(lab.ok("follow-messages 2 --cursor cursor --timeout 100ms"), "");
 }
 
+#[test]
+fn says_when_the_cursor_overrides_from() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    send_numbers(&lab, "1", 1..=4);
+    let follow = |options: &str| {
+        let run = lab.run(&format!("follow-messages 1 --cursor cursor -n 1 --exec cat {options}"));
+        (run.stderr.contains("--from"), run.ok(options))
+    };
+
+    assert_eq!(follow("--from 1h"), (false, "1".into()));
+    assert_eq!(follow("--from 1h"), (true, "2".into()));
+    assert_eq!(follow("--from start"), (true, "3".into()));
+    assert_eq!(follow(""), (false, "4".into()));
+
+    // The note's advice works.
+    fs::remove_file(lab.directory().join("cursor")).unwrap();
+    assert_eq!(follow("--from 1h"), (false, "1".into()));
+}
+
 /// The reader handles some lines and takes one more. The pipe then still has others.
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's pipes")]

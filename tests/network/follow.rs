@@ -125,6 +125,22 @@ fn filters_topics_and_preserves_bytes() {
     finish(follower.child).ok("a closed pipe");
 }
 
+#[test]
+fn unknown_time_zone_refuses_only_local_times() {
+    let lab = Lab::new();
+    lab.start("circular -n 1");
+    lab.ok("send-message 1 apple");
+    let follow = |from: &str| {
+        let mut command = lab.command(&format!("follow-messages 1 -n 1 --from {from}"));
+        finish(command.env("TZ", "Europe/Nowhere").spawn().unwrap())
+    };
+
+    assert!(follow("2020-01-01T12:00").fails_usage("a local time").contains("Europe/Nowhere"));
+    for from in ["2020-01-01T12:00+01:00", "-2h", "1577836800", "@1577836800"] {
+        assert!(follow(from).ok(from).contains("apple"), "{from}");
+    }
+}
+
 /// Nothing reads the follower's stdout until the whole burst has been sent.
 #[test]
 #[ignore = "slow"]

@@ -7,11 +7,17 @@ use gossip_protocol::{Cursor, Position, Wall, parse_duration};
 use jiff::civil::{DateTime, Time};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
-use crate::cli::render::time::TimeZone;
+use crate::cli::render::time::{self, TimeZone};
+
+mod local_zone;
+
+use local_zone::UnknownZoneError;
 
 /// A time may be this far ahead, because it may come from another host's clock.
 const AHEAD_MAX: Duration = Duration::from_secs(60);
 const TEXT_BYTES_MAX: usize = 100;
+/// The digits of Unix seconds between the years 2001 and 2286.
+const UNIX_DIGITS: usize = 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Beginning {
@@ -22,13 +28,40 @@ pub(crate) enum Beginning {
     Time(Wall),
 }
 
+/// Why a text names no beginning.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ParseError {
+    #[error(
+        "expected start, now, retained, or a time such as 2h, '2027-01-08 14:30', \
+         2027-01-08T13:30:00Z or @1799415000"
+    )]
+    Syntax,
+    #[error("that time is in the future")]
+    Future,
+    #[error(
+        "that number could be a year, a date, a time of day or an age; write it like 2027-01-08, \
+         14:30 or 90s, or put @ before Unix seconds"
+    )]
+    ShortNumber,
+    #[error(
+        "that number is too large for Unix seconds; convert milliseconds or a smaller unit to \
+         seconds, or write a date like '2027-01-08 14:30'"
+    )]
+    LongNumber,
+    #[error(transparent)]
+    UnknownZone(#[from] UnknownZoneError),
+}
+
+/// The local time zone. Its error matters only to a time that depends on it.
+type LocalZone = Result<TimeZone, UnknownZoneError>;
+
 impl Beginning {
-    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ParseError> {
         match text {
             "start" => Ok(Self::Start),
             "now" => Ok(Self::Now),
             "retained" => Ok(Self::Retained),
-            _ => past_time(text, clock::now().wall, &TimeZone::system()).map(Self::Time),
+            _ => past_time(text, clock::now().wall, &local_zone::find()).map(Self::Time),
         }
     }
 
@@ -42,33 +75,71 @@ impl Beginning {
     }
 }
 
-fn past_time(text: &str, now: Wall, zone: &TimeZone) -> Result<Wall, &'static str> {
-    let text = Some(text.trim()).filter(|text| text.len() <= TEXT_BYTES_MAX);
-    let time = text.and_then(|text| {
-        let ago = age(text.strip_suffix("ago").unwrap_or(text).trim_end()).map(|age| now - age);
-        ago.or_else(|| date_and_time(text, now, zone))
-    });
+fn past_time(text: &str, now: Wall, zone: &LocalZone) -> Result<Wall, ParseError> {
+    let text = text.trim();
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(ParseError::Syntax);
+    }
 
-    match time {
-        Some(time) if time.since(now) > AHEAD_MAX => Err("that time is in the future"),
-        Some(time) => Ok(time),
-        None => Err("expected start, now, retained, or a time such as 2h, '2027-01-08 14:30' or \
-                     2027-01-08T13:30:00Z"),
+    let time = if let Some(time) = unix_time(text)? {
+        time
+    } else if let Some(age) = age(text) {
+        now - age
+    } else {
+        date_and_time(text, now, zone)?
+    };
+    if time.since(now) > AHEAD_MAX { Err(ParseError::Future) } else { Ok(time) }
+}
+
+/// Parses `1799415000` and `@1799415000.25`. Returns `None` if the text is not a number.
+fn unix_time(text: &str) -> Result<Option<Wall>, ParseError> {
+    let number = text.strip_prefix('@').unwrap_or(text);
+    let (seconds, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let is_digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(seconds) || !is_digits(fraction) {
+        return Ok(None);
+    }
+
+    match seconds.trim_start_matches('0').len() {
+        digits if digits > UNIX_DIGITS => Err(ParseError::LongNumber),
+        digits if digits < UNIX_DIGITS && !text.starts_with('@') => Err(ParseError::ShortNumber),
+        // A float would round the nanoseconds.
+        _ => Ok(format!("{seconds}{fraction:0<9.9}").parse().ok().map(Wall)),
     }
 }
 
-/// Parses `1.5h`, as other options do, and also `1h30m` and `2 days`.
+/// Parses `1.5h`, as other options do, and also `-2h`, `1h30m` and `2 days ago`.
 fn age(text: &str) -> Option<Duration> {
+    let text = text.strip_suffix("ago").or(text.strip_prefix('-')).unwrap_or(text).trim_end();
+    // With a colon, it is a time of day. A plus would mean the future.
+    if text.contains(':') || text.starts_with(['+', '-']) {
+        return None;
+    }
+
     parse_duration(text).ok().or_else(|| {
-        // With a colon, it is a time of day.
-        let span: Span = Some(text).filter(|text| !text.contains(':'))?.parse().ok()?;
+        let span: Span = text.parse().ok()?;
         span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
     })
 }
 
-fn date_and_time(text: &str, now: Wall, zone: &TimeZone) -> Option<Wall> {
-    let today =
-        Timestamp::from_nanosecond(now.0.into()).ok()?.to_zoned_datetime(zone.clone()).date();
+fn date_and_time(text: &str, now: Wall, zone: &LocalZone) -> Result<Wall, ParseError> {
+    let text = iso_8601(text, now, zone)?;
+    let has_offset = text.get(10..).is_some_and(|time| time.contains(['+', '-', 'Z', 'z']));
+    let moment = if has_offset {
+        text.parse::<Timestamp>()
+    } else {
+        let local: DateTime = text.parse().map_err(|_| ParseError::Syntax)?;
+        // When the clocks change, the earlier reading skips no message.
+        zone.clone()?.to_ambiguous_timestamp(local).earlier()
+    };
+
+    let moment = moment.map_err(|_| ParseError::Syntax)?;
+    Ok(Wall(moment.as_nanosecond().clamp(0, u64::MAX.into()) as u64))
+}
+
+/// Rewrites a date, a time of day and an offset in the form that jiff parses.
+fn iso_8601(text: &str, now: Wall, zone: &LocalZone) -> Result<String, ParseError> {
+    let today = || zone.clone().map(|zone| time::date(now, &zone));
     let is_time =
         |word: &str| word.contains(':') && word.parse::<Time>().is_ok() && word.len() < 19;
     let padded =
@@ -76,35 +147,29 @@ fn date_and_time(text: &str, now: Wall, zone: &TimeZone) -> Option<Wall> {
     let words = Vec::from_iter(text.split_whitespace().map(padded));
 
     let (day, rest) = match &words[..] {
-        [day, rest @ ..] if day == "today" => (today.to_string(), rest),
-        [day, rest @ ..] if day == "yesterday" => (today.yesterday().ok()?.to_string(), rest),
+        [day, rest @ ..] if day == "today" => (today()?.to_string(), rest),
+        [day, rest @ ..] if day == "yesterday" => {
+            (today()?.saturating_sub(Span::new().days(1)).to_string(), rest)
+        }
         [day, rest @ ..] if day.get(4..5) == Some("-") => (day.clone(), rest),
         // The order in which `show-messages -tt` prints them.
         [time, day] if is_time(time) && day.get(4..5) == Some("-") => (day.clone(), &words[..1]),
-        [time, ..] if is_time(time) => (today.to_string(), &words[..]),
-        _ => return None,
+        [time, ..] if is_time(time) => (today()?.to_string(), &words[..]),
+        _ => return Err(ParseError::Syntax),
     };
     let (local, offset) = match rest {
         [time, offset @ ..] if !day.contains(':') => (format!("{day}T{time}"), offset),
         offset => (day, offset),
     };
 
-    let text = match offset {
-        [] => local,
-        [name] if name.eq_ignore_ascii_case("UTC") => local + "Z",
-        [offset] if offset.starts_with(['+', '-', 'Z']) => local + offset,
+    match offset {
+        [] => Ok(local),
+        [name] if name.eq_ignore_ascii_case("UTC") => Ok(local + "Z"),
+        [offset] if offset.starts_with(['+', '-', 'Z']) => Ok(local + offset),
         // A URL's query turns a plus into a space.
-        [offset] => format!("{local}+{offset}"),
-        _ => return None,
-    };
-    let has_offset = text.get(10..).is_some_and(|time| time.contains(['+', '-', 'Z', 'z']));
-    let moment = if has_offset {
-        text.parse::<Timestamp>().ok()?
-    } else {
-        // When the clocks change, the earlier reading skips no message.
-        zone.to_ambiguous_timestamp(text.parse::<DateTime>().ok()?).earlier().ok()?
-    };
-    Some(Wall(moment.as_nanosecond().clamp(0, u64::MAX.into()) as u64))
+        [offset] => Ok(format!("{local}+{offset}")),
+        _ => Err(ParseError::Syntax),
+    }
 }
 
 #[cfg(test)]
@@ -117,9 +182,9 @@ mod tests {
         Wall(text.parse::<Timestamp>().unwrap().as_nanosecond() as u64)
     }
 
-    fn parse(text: &str) -> Result<Wall, &'static str> {
+    fn parse(text: &str) -> Result<Wall, ParseError> {
         let berlin = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        past_time(text, at("2027-01-08T15:00:00Z"), &berlin)
+        past_time(text, at("2027-01-08T15:00:00Z"), &Ok(berlin))
     }
 
     #[test]
@@ -130,6 +195,11 @@ mod tests {
             "1h30m",
             "90 minutes ago",
             "1.5h ago",
+            "-1.5h",
+            "-1h30m",
+            "1799415000",
+            "@1799415000",
+            "1799415000.0",
             "14:30",
             "today 14:30",
             "2027-01-08 14:30",
@@ -157,21 +227,63 @@ mod tests {
 
     #[test]
     fn refuses_what_is_ambiguous_or_in_the_future() {
-        for text in
-            ["", "5", "1430", "01/08/2027", "-2h", "2027-02-30", "2:30 PM", "17:00", "2028-01-01"]
-        {
+        for text in [
+            "",
+            "5",
+            "1430",
+            "01/08/2027",
+            "+2h",
+            "--2h",
+            "-2h ago",
+            "@",
+            "@-5",
+            "@2h",
+            "2027-02-30",
+            "2:30 PM",
+            "17:00",
+            "2028-01-01",
+        ] {
             assert!(parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_number_is_unix_seconds_or_refused() {
+        assert_eq!(parse("@0"), Ok(Wall(0)));
+        assert_eq!(parse("1799415000.25"), Ok(at("2027-01-08T13:30:00.25Z")));
+        assert_eq!(parse("@1799415000.1234567899"), Ok(at("2027-01-08T13:30:00.123456789Z")));
+
+        for text in ["0", "90", "1.5", "2027", "20270108", "0000002027"] {
+            assert_eq!(parse(text), Err(ParseError::ShortNumber), "{text}");
+        }
+        for text in ["1799415000000", "@1799415000000", "1799415000000000000", "202701081430"] {
+            assert_eq!(parse(text), Err(ParseError::LongNumber), "{text}");
+        }
+        for text in ["2027010814", "9999999999.999999999"] {
+            assert_eq!(parse(text), Err(ParseError::Future), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_local_times_need_the_zone() {
+        let unknown = UnknownZoneError("Europe/Berlin".into());
+        let parse = |text| past_time(text, at("2027-01-08T15:00:00Z"), &Err(unknown.clone()));
+        for text in ["2027-01-08 14:30", "2027-01-08", "14:30", "yesterday", "today 13:30 UTC"] {
+            assert_eq!(parse(text), Err(unknown.clone().into()), "{text}");
+        }
+        for text in ["1.5h", "1799415000", "2027-01-08 13:30 UTC", "2027-01-08T14:30:00+01:00"] {
+            assert_eq!(parse(text), Ok(at("2027-01-08T13:30:00Z")), "{text}");
         }
     }
 
     proptest! {
         #[test]
         fn every_past_moment_round_trips(time in 0..1_790_000_000_000_000_000u64) {
-            prop_assert_eq!(parse(&crate::cli::render::time::rfc3339(Wall(time))), Ok(Wall(time)));
+            prop_assert_eq!(parse(&time::rfc3339(Wall(time))), Ok(Wall(time)));
         }
 
         #[test]
-        fn no_text_gives_the_future(text in "(2027-01-0|today |[0-9]{1,3}|[-+:TZ é.hd])*") {
+        fn no_text_gives_the_future(text in "(2027-01-0|today |[0-9]{1,3}|[-+@:TZ é.hd])*") {
             prop_assert!(parse(&text).is_err() || parse(&text).unwrap() <= at("2027-01-08T15:01:00Z"));
         }
     }

@@ -52,8 +52,9 @@ gap takes the place of any that can no longer be fetched. If your reader is slow
 wait in the node's history, or without one in a spool of up to --spool-bytes-max. With --json, a
 payload that is not UTF-8 is in `payload_base64`.
 
---from TIME replays the history from then: 2h, '2027-01-08 14:30' (local) or RFC 3339. It begins
-with a gap if the history does not reach back that far.
+--from TIME replays the history from then: 2h or -2h, '2027-01-08 14:30' (local), RFC 3339, or Unix
+seconds with or without @. It begins with a gap if the history does not reach back that far. An
+existing cursor file takes precedence over --from, so remove the file to rewind.
 
 --from start reports the messages that have left memory as a gap, and begins after them. --from now
 prints only messages that are sent from now on. --from retained prints only retained values: the
@@ -103,9 +104,10 @@ pub(crate) struct Args {
     node: NodeChoice,
     #[command(flatten)]
     topics: Topics,
-    /// Where to begin, unless the cursor file exists
-    #[arg(long, value_name = "start|now|retained|TIME", default_value = "start", value_parser = Beginning::parse)]
-    from: Beginning,
+    /// Where to begin, unless the cursor file exists [default: start]
+    #[arg(long, value_name = "start|now|retained|TIME", value_parser = Beginning::parse)]
+    #[arg(allow_hyphen_values = true)]
+    from: Option<Beginning>,
     /// Also report when the node is cut off, and when it has caught up
     #[arg(long, value_parser = clap::builder::BoolishValueParser::new())]
     connectivity: bool,
@@ -128,6 +130,12 @@ pub(crate) struct Args {
     spool: SpoolChoice,
 }
 
+impl Args {
+    fn beginning(&self) -> Beginning {
+        self.from.unwrap_or_default()
+    }
+}
+
 /// Only the options that a service would set have a variable.
 fn with_variable(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
@@ -139,7 +147,7 @@ fn with_variable(arg: clap::Arg) -> clap::Arg {
 
 /// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    if args.from == Beginning::Retained && args.cursor.is_some() {
+    if args.beginning() == Beginning::Retained && args.cursor.is_some() {
         return Err(Error::usage(
             "cannot use --cursor with --from retained",
             "it always begins with all current values, so there is no position to keep",
@@ -152,9 +160,20 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, &args.topics));
     let (mut file, saved) = opened.transpose()?.unzip();
     let saved = saved.flatten();
+    if let Some(path) = &args.cursor
+        && saved.is_some()
+        && args.from.is_some()
+    {
+        output::note(&format!(
+            "continuing from the cursor {} and ignoring --from; to begin there instead, stop this \
+             command and remove that file",
+            path.display()
+        ));
+    }
+
     let since = match &mut file {
         Some(file) if saved.is_some() => file.since(),
-        _ if args.from != Beginning::Now => None,
+        _ if args.beginning() != Beginning::Now => None,
         Some(file) => Some(file.begin_at(clock::uptime())),
         None => Some(clock::uptime()),
     };
@@ -173,7 +192,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         stop: &stop,
         handler: handler.as_ref(),
         lines: Lines::new(global.json, TimeZone::system()),
-        cursor: saved.or(args.from.cursor()),
+        cursor: saved.or(args.beginning().cursor()),
         since,
         pipe,
         file,
@@ -257,7 +276,7 @@ impl Consumer<'_> {
             let batch = framed.without_payloads();
 
             // A cut-off may overtake the batch that says where "now" is.
-            let awaits_start = self.cursor.is_none() && self.args.from == Beginning::Now;
+            let awaits_start = self.cursor.is_none() && self.args.beginning() == Beginning::Now;
             if awaits_start
                 && batch.items.is_empty()
                 && batch.skipped.is_empty()
@@ -306,7 +325,7 @@ impl Consumer<'_> {
     }
 
     fn on_batch(&mut self, mut framed: FramedBatch) -> Result<(), Error> {
-        if self.args.from == Beginning::Retained {
+        if self.args.beginning() == Beginning::Retained {
             self.filter_values(framed.unframe());
         }
         let batch = framed.without_payloads();
@@ -427,7 +446,7 @@ impl Consumer<'_> {
         if let Some(pipe) = &mut self.pipe {
             let positions = items.iter().map(|view| Position::after(view.item));
             pipe.on_lines(&lines, lines.bytes() - unwritten.bytes(), positions);
-        } else if self.args.from != Beginning::Retained {
+        } else if self.args.beginning() != Beginning::Retained {
             advance(self.cursor.get_or_insert_default(), items.iter().map(|view| view.item));
         }
         self.handled += items.len() as u64;
@@ -471,7 +490,7 @@ impl Consumer<'_> {
     }
 
     fn start(&self) -> StartAt {
-        match self.args.from {
+        match self.args.beginning() {
             Beginning::Retained => StartAt::Retained,
             _ => self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor),
         }

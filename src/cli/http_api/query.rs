@@ -49,10 +49,13 @@ pub(super) const TOPIC_PREFIX: Parameter = Parameter {
 pub(super) const FROM: Parameter = Parameter {
     name: "from",
     schema: || {
-        let description = "start, now, retained, or a time: 2h, or 2027-01-08T13:30:00Z.";
+        let description =
+            "start, now, retained, or a time: 2h, 2027-01-08T13:30:00Z or Unix seconds.";
         json!({ "type": "string", "default": "start", "description": description })
     },
-    set: |query, text| Ok(Beginning::parse(text).map(|it| query.from = it)?),
+    set: |query, text| {
+        Beginning::parse(text).map(|it| query.from = it).map_err(|why| why.to_string())
+    },
 };
 pub(super) const REPLICAS: Parameter = Parameter {
     name: "replicas",

@@ -51,6 +51,11 @@ pub(crate) fn rfc3339(at: Wall) -> String {
     format!("{:.9}", moment(at))
 }
 
+/// The day of a timestamp in a time zone.
+pub(crate) fn date(at: Wall, zone: &TimeZone) -> jiff::civil::Date {
+    moment(at).to_zoned_datetime(zone.clone()).date()
+}
+
 pub(super) fn utc(at: Wall) -> jiff::civil::DateTime {
     jiff::tz::Offset::UTC.to_datetime(moment(at))
 }

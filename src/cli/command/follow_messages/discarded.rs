@@ -14,7 +14,7 @@ pub(super) fn check(
     first: MessageId,
     unhandled: u64,
 ) -> Result<(), Error> {
-    if args.from == Beginning::Retained || is_kept(global, args, first) == Some(true) {
+    if args.beginning() == Beginning::Retained || is_kept(global, args, first) == Some(true) {
         return Ok(());
     }
     Err(Error::failed(

@@ -39,4 +39,12 @@ fn reads_and_streams_replay_the_history_from_a_time() {
     let mut stream = Lines::of(open(&lab, "GET /v1/messages?from=1h", AUTHORIZED, ""));
     assert_eq!(next_event(&mut stream)["id"], "1.1");
     ask(&lab, "GET /v1/messages?from=2999-01-01", "", 422);
+
+    for from in ["-1h", "1577836800", "@1577836800", "%401577836800.5"] {
+        assert_eq!(
+            ask(&lab, &format!("POST /v1/reads?from={from}"), "", 200)["items"][0]["id"],
+            "1.1"
+        );
+    }
+    ask(&lab, "POST /v1/reads?from=1577836800000", "", 422);
 }
