@@ -50,7 +50,7 @@ Prints one line per message, with its time, id, topic and text: first those that
 memory, in the order of their stamps, then new ones. Each sender's messages come in order, and a
 gap takes the place of any that can no longer be fetched. If your reader is slow, the messages
 wait in the node's history, or without one in a spool of up to --spool-bytes-max. With --json, a
-payload that is not UTF-8 is in `payload_base64`.
+payload that is not UTF-8 is in `payload_base64`. Without it, a time from another day has its date.
 
 --from TIME replays the history from then: 2h or -2h, '2027-01-08 14:30' (local), RFC 3339, or Unix
 seconds with or without @. It begins with a gap if the history does not reach back that far. An

@@ -11,7 +11,7 @@ use gossip_protocol::{Connectivity, Gap, Item, Message, MessageId, Wall};
 use super::escape;
 use super::group::Group;
 use super::payload::Payload;
-use super::time::{self, Detail, TimeZone};
+use super::time::{self, TimeZone};
 use crate::api::{self, Document};
 
 /// Formats items as lines of text or JSON.
@@ -85,7 +85,8 @@ impl Lines {
     fn time(&mut self, at: Wall) -> &str {
         let second = at.0 / 1_000_000_000;
         self.time.take_if(|(shown, _)| *shown != second);
-        &self.time.get_or_insert_with(|| (second, time::local(at, &self.zone, Detail::Time))).1
+        let format = || (second, time::dated_unless_today(at, clock::now().wall, &self.zone));
+        &self.time.get_or_insert_with(format).1
     }
 }
 
@@ -254,10 +255,10 @@ mod tests {
     }
 
     #[test]
-    fn each_line_has_its_own_time() {
-        let expected = "00:00:00  8.1  ripe \"bananas\"\n\
-                        00:00:00  8.2  [a]  \\\\\"\\u{202e}\\n\n\
-                        00:00:01  8.3  [1 byte, binary]\n";
+    fn each_line_has_its_own_time_and_date() {
+        let expected = "00:00:00 1970-01-01  8.1  ripe \"bananas\"\n\
+                        00:00:00 1970-01-01  8.2  [a]  \\\\\"\\u{202e}\\n\n\
+                        00:00:01 1970-01-01  8.3  [1 byte, binary]\n";
         assert_eq!(printed(false), expected);
     }
 

@@ -41,6 +41,12 @@ pub(crate) fn local(at: Wall, zone: &TimeZone, detail: Detail) -> String {
     moment(at).to_zoned_datetime(zone.clone()).strftime(form).to_string()
 }
 
+/// `14:03:22`, or `14:03:22 2026-07-31` if that is not the day of `now`.
+pub(crate) fn dated_unless_today(at: Wall, now: Wall, zone: &TimeZone) -> String {
+    let is_today = date(at, zone) == date(now, zone);
+    local(at, zone, if is_today { Detail::Time } else { Detail::TimeAndDate })
+}
+
 /// `14:03:22.041273`.
 pub(crate) fn precise(at: Wall, zone: &TimeZone) -> String {
     moment(at).to_zoned_datetime(zone.clone()).strftime("%H:%M:%S%.6f").to_string()
@@ -134,6 +140,18 @@ mod tests {
         assert_eq!(shown(2), "14:03:22 2026-07-31");
         assert_eq!(shown(3), "2026-07-31 14:03:22 +02:00");
         assert_eq!(shown(9), shown(3));
+    }
+
+    #[test]
+    fn another_local_day_has_its_date() {
+        let hours = Duration::from_hours;
+        let shown = |now| dated_unless_today(AT, now, &zone("CEST-2"));
+        for now in [AT - hours(14), AT, AT + hours(9)] {
+            assert_eq!(shown(now), "14:03:22");
+        }
+        for now in [AT - hours(15), AT + hours(10), AT + hours(365 * 24)] {
+            assert_eq!(shown(now), "14:03:22 2026-07-31");
+        }
     }
 
     #[test]
