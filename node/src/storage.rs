@@ -198,6 +198,11 @@ impl DataDir {
         self.history.set_limit(bytes_max);
     }
 
+    /// Logs the size of the history and its limit. Call this after the first commit.
+    pub(crate) fn log_history_size(&self) {
+        self.history.log_size();
+    }
+
     /// Call this after the first commit.
     pub(crate) fn reader(&self) -> HistoryReader {
         self.history.reader()

@@ -49,6 +49,8 @@ pub(crate) enum ValueError {
     Strategy(#[from] StrategyError),
     #[error("expected a size such as 500B, 50kB or 4MiB")]
     Size,
+    #[error("expected 0, or a size with a unit, such as 500MB or 20GiB")]
+    SizeWithUnit,
     #[error(
         "expected a bandwidth of at least 10kbit, such as 50Mbit, or classes such as 10Mbit:20%,1Gbit"
     )]
@@ -131,6 +133,12 @@ pub(crate) fn bytes(text: &str) -> Result<u64, ValueError> {
 
     let bytes = number.parse::<f64>().map(|number| (number * bytes_per_unit).round());
     bytes.ok().filter(|it| *it < u64::MAX as f64).map(|it| it as u64).ok_or(ValueError::Size)
+}
+
+/// Like [`bytes`], but only zero may lack a unit. Use it where a forgotten unit would erase data.
+pub(crate) fn bytes_with_unit(text: &str) -> Result<u64, ValueError> {
+    let has_unit = text.ends_with(char::is_alphabetic);
+    bytes(text).ok().filter(|bytes| has_unit || *bytes == 0).ok_or(ValueError::SizeWithUnit)
 }
 
 /// Parses the delay of a datagram: from zero to 60 s.

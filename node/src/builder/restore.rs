@@ -101,6 +101,8 @@ impl Builder {
         batch.checkpoint.identity = Some(identity.encode());
         (batch.upkeep.now, batch.upkeep.age_max) = (now.wall, runtime.node.options().retention_age);
         directory.commit(&batch)?;
+        directory.log_history_size();
+
         let opened = runtime.open_storage(
             directory,
             identity,

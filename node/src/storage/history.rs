@@ -136,6 +136,10 @@ impl History {
         self.room.configure(bytes_max);
     }
 
+    pub(super) fn log_size(&self) {
+        self.room.log(self.bytes());
+    }
+
     /// Records that the next start needs no message below this index.
     pub(super) fn on_pruned(&mut self, below: u64) {
         self.first = self.first.max(below);

@@ -99,9 +99,9 @@ pub(crate) struct Args {
     /// Keep the node's number, peers and history of messages on disk
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Disk space for the history; 0 keeps only what memory holds. The data directory remembers it
-    /// [default: 10GiB]
-    #[arg(long, value_name = "SIZE", value_parser = value::bytes, requires = "data_dir")]
+    /// Disk space for the history, with a unit; 0 keeps only what memory holds. The data directory
+    /// remembers it [default: 10GiB]
+    #[arg(long, value_name = "SIZE", value_parser = value::bytes_with_unit, requires = "data_dir")]
     history_bytes_max: Option<u64>,
     /// Accept a data directory that has missed a key rotation; the refusal names its fingerprint
     #[arg(long, value_name = "FINGERPRINT", requires = "data_dir")]
@@ -213,14 +213,16 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     // Exceeding `ulimit -f` should fail the write, like a full disk, and not kill the node.
     let _ = SigSet::from(Signal::SIGXFSZ).thread_block();
+    // Before the data directory is opened, which logs any damage.
+    let level = if output::is_quiet() { LogLevel::Error } else { LogLevel::Info };
+    let log = Log::start(args.log_level.unwrap_or(level))
+        .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
+
     let bound = builder.first_number(node).rng_seed(seed).control_socket_dir(state.path()).bind();
     let mut bound = bound.map_err(|cause| error::cannot_start(node, cause))?;
     let runtime = &mut bound.runtime;
     let Origin { node, incarnation } = runtime.origin();
 
-    let level = if output::is_quiet() { LogLevel::Error } else { LogLevel::Info };
-    let log = Log::start(args.log_level.unwrap_or(level))
-        .map_err(|error| Error::no_thread(CANNOT_RUN, &error))?;
     // Before others can find the node, so that their signals make it leave.
     let stopper = runtime.stopper();
     interrupt::call(stop_timeout, move || stopper.stop())?;

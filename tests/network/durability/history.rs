@@ -10,9 +10,9 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::directories::snapshot;
-use super::{addr, lab, start};
+use super::{addr, command_line, lab, start};
 use crate::follow::{Background, parse};
-use crate::harness::{Lab, TEST_TIMEOUT, wait_for};
+use crate::harness::{Lab, TEST_TIMEOUT, finish, wait_for};
 
 const SMALL: &str = "--events off --limit messages-max=100";
 
@@ -69,10 +69,25 @@ fn replays_from_a_time_and_reports_what_the_limit_has_dropped() {
 
     // The directory remembers the limit.
     node.stop();
-    let _node = start(&lab, 1, &options);
+    let mut node = start(&lab, 1, &options);
+    node.log.until("the limit", |line| line.contains("200.0 KiB"));
     lab.send_many(1, 6_000);
     assert!(history(&lab)["bytes"].as_u64().unwrap() <= 210 << 10);
     assert_eq!(follow(&lab, "1 --from 1h", 1)[0]["event"], "gap");
+}
+
+#[test]
+fn a_limit_needs_a_unit_unless_it_is_zero() {
+    let lab = lab();
+    let line = command_line(&lab, 1, "1 --data-dir data");
+    lab.run(&format!("{line} --history-bytes-max 20")).fails_usage("the flag");
+    let node = lab.command(&line).env("GOSSIP_HISTORY_BYTES_MAX", "20").spawn().unwrap();
+    finish(node).fails_usage("the variable");
+    assert!(!lab.directory().join("data").exists());
+
+    for limit in ["0", "20B"] {
+        start(&lab, 1, &format!("1 --data-dir data --history-bytes-max {limit}")).stop();
+    }
 }
 
 #[test]

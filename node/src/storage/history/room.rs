@@ -55,12 +55,22 @@ impl Room {
         (self.limit.max(bytes) / SEGMENTS).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX)
     }
 
+    /// Logs the limit of a history of `bytes`.
+    pub(super) fn log(&self, bytes: u64) {
+        let [bytes, limit, configured] = [bytes, self.limit, self.configured].map(readable);
+        let disk = match self.limit < self.configured {
+            true => format!(", but the disk has room for only {limit}"),
+            false => String::new(),
+        };
+        tracing::info!("the history takes {bytes}; its limit is {configured}{disk}");
+    }
+
     /// Call this when a segment is dropped for the limit.
     pub(super) fn on_limit_reached(&mut self) {
         if self.limit < self.configured && !std::mem::replace(&mut self.has_warned, true) {
-            let [limit, configured] = [self.limit, self.configured].map(|bytes| bytes >> 20);
+            let [limit, configured] = [self.limit, self.configured].map(readable);
             tracing::warn!(
-                "the disk is nearly full, so the history keeps {limit} MiB instead of {configured} MiB"
+                "the disk is nearly full, so the history keeps {limit} instead of {configured}"
             );
         }
     }
@@ -81,5 +91,14 @@ impl Room {
 
     pub(super) fn on_written(&mut self, bytes: u64) {
         self.debt = self.debt.saturating_sub(bytes);
+    }
+}
+
+/// Formats a size in the largest unit that it reaches.
+fn readable(bytes: u64) -> String {
+    let units = [(1u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    match units.into_iter().find(|(size, _)| bytes >= *size) {
+        Some((size, unit)) => format!("{:.1} {unit}", bytes as f64 / size as f64),
+        None => format!("{bytes} bytes"),
     }
 }
