@@ -181,9 +181,9 @@ impl Builder {
         Ok(Self::new(read_keys(&path)?).watch_key_file(path))
     }
 
-    /// Reloads the keys whenever this file changes. While it is missing or invalid, the previous
-    /// keys stay in use and the node reports that. The file need not exist yet. If the path is a
-    /// pipe or device at the start, it is not watched.
+    /// Reloads the keys whenever this file changes. While it is missing or invalid, or has keys that
+    /// [`Handle::set_keys`] would refuse, the previous keys stay in use and the node reports that.
+    /// The file need not exist yet. If the path is a pipe or device at the start, it is not watched.
     pub fn watch_key_file(self, path: impl Into<PathBuf>) -> Self {
         Self { key_file: Some(path.into()), ..self }
     }

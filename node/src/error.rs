@@ -45,6 +45,10 @@ pub enum Error {
     /// An operation on the member table failed. Nothing has changed.
     #[error(transparent)]
     Members(#[from] members::Error),
+    /// The node has a data directory, and the new keys include none of its current keys. They stay
+    /// in force.
+    #[error("{}", crate::runtime::UnrelatedKeysError)]
+    UnrelatedKeys,
     /// The node was still cut off or catching up at the timeout. Nothing was sent.
     #[error("the node has not caught up with its cluster")]
     NotCaughtUp,

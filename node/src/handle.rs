@@ -498,10 +498,12 @@ impl Handle {
     ///
     /// # Errors
     ///
-    /// Fails if the node has stopped.
+    /// Fails if the node has stopped. A node with a data directory returns [`Error::UnrelatedKeys`]
+    /// unless one of its keys stays, so that its messages cannot reach another cluster.
     pub fn set_keys(&self, keys: impl Into<Keys>) -> Result<(), Error> {
         let keys = keys.into();
-        Ok(self.shared.queue.call(|runtime| runtime.set_keys(keys))?)
+        let changed = self.shared.queue.call(|runtime| runtime.change_keys(keys))?;
+        changed.map_err(|_| Error::UnrelatedKeys)
     }
 
     /// Returns the fingerprints of the node's keys, and the state of its encryption.

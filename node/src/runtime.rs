@@ -88,6 +88,7 @@ pub use limit_advice::LimitAdvice;
 use members::MemberWaits;
 use readers::Readers;
 use replicas::ReplicaWaits;
+pub(crate) use security::UnrelatedKeysError;
 pub use shutdown::HANDOVER_TIMEOUT;
 use socket::{Arrival, Socket};
 pub use subscribers::{Events, Notification};

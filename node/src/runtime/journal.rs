@@ -32,10 +32,10 @@ use crossbeam_channel::{RecvTimeoutError, Sender};
 use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{Monotonic, Node, Now, PeerState};
 
-use super::Runtime;
 use super::admission::{Admission, Admitted, Refusal, SAVE_TIMEOUT};
 use super::clock::{self, Clock};
 use super::command_queue::CommandQueue;
+use super::{Runtime, UnrelatedKeysError};
 use crate::storage::{Batch, Checkpoint, DataDir, Identity};
 
 mod backlog;
@@ -246,13 +246,22 @@ impl Journal {
         }
     }
 
-    /// Saves the fingerprints of new keys at once, because the next start may have only those.
-    pub(super) fn on_keys_changed(&mut self, fingerprints: Vec<String>) {
+    /// Saves the fingerprints of new keys at once, because the next start may have only those. Fails
+    /// if they are another cluster's.
+    pub(super) fn change_keys(
+        &mut self,
+        fingerprints: Vec<String>,
+    ) -> Result<(), UnrelatedKeysError> {
+        if !self.identity.accepts(&fingerprints) {
+            return Err(UnrelatedKeysError);
+        }
+
         if fingerprints != self.identity.fingerprints {
             self.identity.fingerprints = fingerprints;
             self.is_identity_saved = false;
             self.is_urgent = true;
         }
+        Ok(())
     }
 
     /// Begins to save what is left, because the process may be killed before its handover ends.

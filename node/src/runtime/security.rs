@@ -17,6 +17,14 @@ const SEED_STACK_BYTES: usize = 8 << 10;
 
 type KeyWatcher = Box<dyn FnMut(&Keys) + Send>;
 
+/// New keys were refused, because the data directory would belong to another cluster.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the new keys include none of the data directory's; rotate the key in three steps, or restart \
+     the node with an empty directory or adopt this one"
+)]
+pub(crate) struct UnrelatedKeysError;
+
 /// The security settings, kept so that they can be applied again if the node is rebuilt after a
 /// number collision.
 #[derive(Default)]
@@ -60,17 +68,23 @@ impl Runtime {
         applied.map_err(|error| Error::Io("secure the node", error))
     }
 
-    /// Replaces the network keys; see [`Node::set_keys`].
+    /// Replaces the keys of a running node, unless a start would refuse its data directory with them.
+    pub(crate) fn change_keys(&mut self, keys: Keys) -> Result<(), UnrelatedKeysError> {
+        #[cfg(feature = "storage")]
+        if let Some(journal) = &mut self.journal {
+            let label = self.security_state.security.label.as_deref();
+            journal.change_keys(crate::storage::fingerprints(&keys, label))?;
+        }
+        self.set_keys(keys);
+        Ok(())
+    }
+
+    /// Sets the network keys; see [`Node::set_keys`]. Once the node runs, use [`Self::change_keys`].
     pub(crate) fn set_keys(&mut self, keys: Keys) {
         self.node.set_keys(self.clock.now(), &keys);
         self.security_state.watchers.iter_mut().for_each(|watcher| watcher(&keys));
         if let Some(cluster) = &mut self.cluster {
             cluster.config.key = *keys.first();
-        }
-        #[cfg(feature = "storage")]
-        if let Some(journal) = &mut self.journal {
-            let label = self.security_state.security.label.as_deref();
-            journal.on_keys_changed(crate::storage::fingerprints(&keys, label));
         }
 
         if self.security_state.keys.as_ref().is_some_and(|before| *before != keys) {
@@ -118,12 +132,11 @@ impl Runtime {
     }
 
     fn on_key_file_changed(&mut self, found: Result<Keys, String>) {
-        match found {
-            Ok(keys) => self.set_keys(keys),
-            Err(error) => {
-                tracing::error!("{error}; the keys from before stay in force");
-                self.node.report_key_error(error);
-            }
+        let changed =
+            found.and_then(|keys| self.change_keys(keys).map_err(|error| error.to_string()));
+        if let Err(error) = changed {
+            tracing::error!("{error}; the keys from before stay in force");
+            self.node.report_key_error(error);
         }
     }
 }

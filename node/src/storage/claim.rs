@@ -21,18 +21,23 @@ pub(crate) struct Claim {
 
 impl Claim {
     pub(super) fn check(&self, owner: &Identity) -> Result<(), ErrorCause> {
-        let mut accepted = self.fingerprints.iter().chain(&self.adopted);
-        // A directory without fingerprints was last used by a release that kept none.
-        if let Some(first) = owner.fingerprints.first()
-            && !accepted.any(|fingerprint| owner.fingerprints.contains(fingerprint))
-        {
-            return Err(ErrorCause::OtherCluster(first.clone()));
+        if !owner.accepts(self.fingerprints.iter().chain(&self.adopted)) {
+            return Err(ErrorCause::OtherCluster(owner.fingerprints[0].clone()));
         }
 
         match self.node {
             Some(node) if node != owner.node => Err(ErrorCause::OtherNode(owner.node)),
             _ => Ok(()),
         }
+    }
+}
+
+impl Identity {
+    /// Returns whether a node with these fingerprints may use the directory, at a start or later.
+    pub(crate) fn accepts<'a>(&self, fingerprints: impl IntoIterator<Item = &'a String>) -> bool {
+        // A directory without fingerprints was last used by a release that kept none.
+        self.fingerprints.is_empty()
+            || fingerprints.into_iter().any(|fingerprint| self.fingerprints.contains(fingerprint))
     }
 }
 

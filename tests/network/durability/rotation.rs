@@ -1,10 +1,12 @@
 //! What a change of keys does to data directories, and to the commands that are running.
 
+use std::assert_matches;
 use std::fs;
 use std::io::Write;
 use std::process::Stdio;
 use std::thread;
 
+use gossip_node::{Builder, Error, Key, Keys};
 use rustix::process::Signal;
 
 use super::directories::snapshot;
@@ -75,6 +77,36 @@ fn directory_follows_a_rotation() {
     start(&lab, 1, "1 --data-dir data").stop();
     set_keys(&lab, &[&old], &mut []);
     refusal(&lab, "");
+}
+
+/// Configuration tools write the key file first, and then restart the node.
+#[test]
+fn reload_cannot_move_a_directory_to_another_cluster() {
+    let lab = lab();
+    let [old, new] = old_and_new(&lab);
+    let mut node = start(&lab, 1, "1 --data-dir data");
+    set_keys(&lab, &[&new], &mut []);
+    node.log.until("the refusal", |line| line.contains(" ERROR "));
+    lab.ok("send-message 1 apple");
+    node.stop();
+
+    refusal(&lab, "");
+    set_keys(&lab, &[&old], &mut []);
+    let _node = start(&lab, 1, "1 --data-dir data");
+    assert_eq!(texts(&lab, "1 all"), ["apple"]);
+}
+
+#[test]
+fn embedded_node_with_a_directory_must_keep_a_key() {
+    let lab = Lab::new();
+    let [old, new] = [Key([1; 32]), Key([2; 32])];
+    let builder = Builder::new(old).listen(([127, 0, 0, 1], 0).into());
+    let node = builder.data_dir(lab.directory().join("data")).spawn().unwrap();
+
+    assert_matches!(node.set_keys(new), Err(Error::UnrelatedKeys));
+    assert_eq!(node.security_status().unwrap().fingerprints, [old.fingerprint()]);
+    node.set_keys(Keys::new([old, new]).unwrap()).unwrap();
+    node.set_keys(new).unwrap();
 }
 
 /// The node drops the old key at once, but needs the network's lock to record the new one.
