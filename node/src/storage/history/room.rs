@@ -1,7 +1,8 @@
 //! Decides how large the history may be, so that it never fills a disk.
 //!
-//! The *floor* is the space that it leaves free. Below the floor it keeps the size that it has had, and so
-//! another program that fills the disk for a while does not erase the history.
+//! The *floor* is the space that it leaves free. That is at most half of the space that other files leave, so
+//! a history also gets room on a disk that is nearly full. Below the floor it keeps the size that it has had,
+//! and so another program that fills the disk for a while does not erase the history.
 
 use crate::storage::volume::Space;
 
@@ -42,11 +43,18 @@ impl Room {
 
     /// Updates the limit for a history of `bytes`.
     pub(super) fn measure(&mut self, bytes: u64, space: Space) {
-        let floor = (space.total / 100 * FLOOR_PERCENT).min(FLOOR_BYTES_MAX);
-        let above_floor = bytes.saturating_add(space.free).saturating_sub(floor);
+        // This sum does not change while the history grows.
+        let available = bytes.saturating_add(space.free);
+        let floor = (space.total / 100 * FLOOR_PERCENT).min(FLOOR_BYTES_MAX).min(available / 2);
         // A commit may exceed the limit a little, which must not raise it.
         self.peak = self.peak.max(bytes.min(self.limit));
-        self.limit = self.configured.min(above_floor.max(self.peak));
+        let limit = self.configured.min((available - floor).max(self.peak));
+
+        // Free space always varies a little, and each rise of the limit makes the node ask for history.
+        let slight_rise = self.limit..self.limit.saturating_add(self.segment_bytes(0));
+        if limit == self.configured || !slight_rise.contains(&limit) {
+            self.limit = limit;
+        }
         self.has_warned &= self.limit < self.configured;
     }
 

@@ -222,6 +222,26 @@ fn stops_at_the_floor_and_outlasts_a_spike() {
     assert_matches!(stream(&mut history, 100), (1_550..=1_701, 9_000));
 }
 
+#[test]
+fn takes_half_of_what_is_free_on_a_nearly_full_disk() {
+    let volume = Memory::default();
+    volume.state().total = Some(10_000 * KIB);
+    volume.state().taken = 9_000 * KIB;
+    let (mut history, _) = open(&volume, 0, 1 << 30).unwrap();
+    for first in (0..900).step_by(30) {
+        commit(&mut history, first..first + 30, Upkeep::default()).unwrap();
+        assert_eq!(history.take_changes().bytes_max, 500 * KIB);
+    }
+    assert_matches!(volume.state().used() / KIB, 400..=501);
+
+    // Only a gain that is worth a segment raises the limit.
+    for (taken, limit) in [(8_990, 500), (8_000, 1_000), (8_100, 950), (0, 8_500)] {
+        volume.state().taken = taken * KIB;
+        history.trim(Upkeep::default(), 0).unwrap();
+        assert_eq!(history.take_changes().bytes_max, limit * KIB);
+    }
+}
+
 /// Short commits write zeros ahead, which `trim` does not expect.
 #[test]
 fn short_commits_do_not_creep_through_the_floor() {
