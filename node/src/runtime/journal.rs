@@ -29,6 +29,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crossbeam_channel::{RecvTimeoutError, Sender};
+use gossip_protocol::history::Fetched;
 use gossip_protocol::members::{self, Tags};
 use gossip_protocol::{Monotonic, Node, Now, PeerState};
 
@@ -129,7 +130,7 @@ pub(super) struct Journal {
 }
 
 /// What the journal remembers about a transaction until the worker reports its result.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Transaction {
     /// The indexes that are on disk if the transaction succeeds.
     saved: Range<u64>,
@@ -319,6 +320,8 @@ impl Journal {
         }
         if self.next_write(node).is_some_and(|due| due <= now) {
             self.start_write(time, node);
+        } else if self.next_measurement().is_some_and(|due| due <= now) {
+            self.start_measurement(time, node);
         }
 
         // The senders are served before the journal, so their release needs another turn of the loop.
@@ -373,7 +376,7 @@ impl Journal {
         match self.writing {
             _ if self.needs_turn => Some(AT_ONCE),
             Some(_) => self.error.is_none().then(|| self.cap_at_reply_timeout(self.stalls_at())),
-            None => self.next_write(node),
+            None => Monotonic::earliest([self.next_write(node), self.next_measurement()]),
         }
     }
 
@@ -399,6 +402,11 @@ impl Journal {
         } else {
             Monotonic::earliest([self.next_save(node), self.history.upkeep_at])
         }
+    }
+
+    /// Returns when the free space is to be measured. After an error, each retry does that.
+    fn next_measurement(&self) -> Option<Monotonic> {
+        self.history.measure_at.filter(|_| self.writing.is_none() && self.error.is_none())
     }
 
     /// Returns when the node's own changes are due.
@@ -448,22 +456,40 @@ impl Journal {
         }
         self.backlog.on_taken(node, first..saved.end);
 
-        let end = self.saved.end;
-        self.writing = Some(Transaction {
+        let transaction = Transaction {
             saved,
             marks: checkpoint.read.clone(),
             has_identity: checkpoint.identity.is_some(),
             is_outdated: false,
             waiters: std::mem::take(&mut self.waiters),
-        });
-        self.write_started_at = now.monotonic;
-
+        };
         let upkeep = self.history.upkeep(now, node);
         let batch = Batch { checkpoint, upkeep, first, messages, fetched: Vec::new() };
-        if self.worker.batches.try_send((batch, fetched)).is_err() {
+        self.submit(now, node, transaction, (batch, fetched));
+    }
+
+    /// Passes an empty transaction to the worker, which only updates the history's limit. Unsaved changes keep
+    /// waiting for their commit interval.
+    fn start_measurement(&mut self, now: Now, node: &mut Node) {
+        let transaction = Transaction { saved: self.saved.clone(), ..Transaction::default() };
+        let batch = Batch { upkeep: self.history.upkeep(now, node), ..Batch::default() };
+        self.submit(now, node, transaction, (batch, Vec::new()));
+    }
+
+    fn submit(
+        &mut self,
+        now: Now,
+        node: &mut Node,
+        transaction: Transaction,
+        work: (Batch, Vec<Fetched>),
+    ) {
+        self.writing = Some(transaction);
+        self.write_started_at = now.monotonic;
+
+        if self.worker.batches.try_send(work).is_err() {
             let mut written = Written::default();
             (written.error, written.changes.end) =
-                (Some("the storage thread has stopped".into()), end);
+                (Some("the storage thread has stopped".into()), self.saved.end);
             self.on_written(now, node, written);
         }
     }

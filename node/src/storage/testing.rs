@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI32, AtomicU32, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex};
 use std::{env, fs, io, process};
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
@@ -18,6 +18,7 @@ use rustix::io::Errno;
 
 use super::volume::{Folder, Mode, Space, Volume, VolumeFile};
 use super::{Batch, Checkpoint, Claim, Contents, DataDir, StorageError};
+use crate::sync::lock;
 
 const SECTOR_BYTES: usize = 512;
 
@@ -86,6 +87,8 @@ struct DiskState {
     errno: AtomicI32,
     operations_left: AtomicU32,
     syncs: AtomicU32,
+    /// What [`Volume::space`] reports, or `None` for an endless disk.
+    space: Mutex<Option<Space>>,
     bytes_read: AtomicUsize,
     hangs: Hangs,
 }
@@ -128,6 +131,11 @@ impl Disk {
 
     pub(crate) fn heal(&self) {
         self.0.errno.store(0, Relaxed);
+    }
+
+    /// Sets the space that the disk reports. It does not make writes fail.
+    pub(crate) fn set_space(&self, total: u64, free: u64) {
+        *lock(&self.0.space) = Some(Space { total, free });
     }
 
     pub(super) fn operations_left(&self) -> u32 {
@@ -194,7 +202,7 @@ impl Volume for Faulty<Folder> {
     }
 
     fn space(&self) -> io::Result<Space> {
-        Ok(Space { total: u64::MAX, free: u64::MAX })
+        Ok(lock(&self.disk.0.space).unwrap_or(Space { total: u64::MAX, free: u64::MAX }))
     }
 }
 

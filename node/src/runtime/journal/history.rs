@@ -10,11 +10,15 @@ use crate::storage::{Changes, Upkeep};
 
 /// Expiry is checked at least this often, because the wall clock may jump.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// The free space is measured at least this often, because other programs change it.
+pub(super) const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct HistoryUpkeep {
     /// When a write is due, to drop segments.
     pub(super) upkeep_at: Option<Monotonic>,
+    /// When to measure the free space, unless a write does so first.
+    pub(super) measure_at: Option<Monotonic>,
     /// See [`Changes::blocked_until`].
     blocked_until: Option<u64>,
     has_too_many_senders: bool,
@@ -44,6 +48,7 @@ impl HistoryUpkeep {
             return;
         }
 
+        self.measure_at = Some(now.monotonic + MEASURE_INTERVAL);
         node.on_history_gained(now, changes.runs, false);
         node.on_history_gained(now, changes.fetched_runs, true);
         changes.dropped.iter().for_each(|segment| node.on_segment_dropped(*segment));

@@ -421,3 +421,28 @@ fn backlog_holds_senders_before_it_is_overdue() {
     fixture.serve_after(Duration::from_secs(2));
     assert_eq!([store_batch(&mut fixture), store_batch(&mut fixture)], [false, true]);
 }
+
+#[test]
+fn idle_node_follows_the_free_space_without_writing() {
+    let (mut fixture, _) = Fixture::with_interval(1_000);
+    let mut options = fixture.node.options().clone();
+    options.commit_interval = NodeOptions::COMMIT_INTERVAL_MAX;
+    fixture.node.set_options(options);
+    fixture.node.keep_history();
+    fixture.journal.history.on_changes(fixture.now, &mut fixture.node, Default::default());
+
+    // Any write would fail, including that of a message whose commit is not due.
+    fixture.disk.fail_after(0, rustix::io::Errno::IO);
+    fixture.send(&["apple"]);
+    for (free, limit) in [(10 << 20, 5 << 20), (20 << 20, 10 << 20), (2 << 20, 1 << 20)] {
+        fixture.disk.set_space(1 << 30, free);
+        let due = fixture.now.monotonic + history::MEASURE_INTERVAL;
+        fixture.serve_at_deadline();
+        fixture.serve_after_write();
+        fixture.serve();
+
+        assert_eq!(fixture.now.monotonic, due);
+        assert_eq!(fixture.node.statistics().get("history_limit_bytes"), Some(limit));
+        assert!(!fixture.is_failing());
+    }
+}
