@@ -206,7 +206,12 @@ impl History {
                 was_free
             };
             let (now, later) = parts.split_at(parts.iter().take_while(fits).count());
-            self.commit(id, now, planned)?;
+            if let Err(error) = self.commit(id, now, planned) {
+                // After a failed sync, Linux keeps the pages as if they were saved. They must be gone
+                // before a restart can read them. If this fails too, the next write repeats it.
+                let _ = self.repair();
+                return Err(error);
+            }
             parts = later;
         }
         Ok(())

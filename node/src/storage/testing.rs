@@ -115,8 +115,8 @@ impl Disk {
             .map_err(|cause| cause.at(path))
     }
 
-    /// Lets this many more operations (writes, resizes and syncs) succeed. All later ones fail with
-    /// `errno`.
+    /// Lets this many more operations (writes, resizes, removals and syncs) succeed. All later ones
+    /// fail with `errno`.
     pub(crate) fn fail_after(&self, operations: u32, errno: Errno) {
         self.0.operations_left.store(operations, Relaxed);
         self.0.errno.store(errno.raw_os_error(), Relaxed);
@@ -150,7 +150,7 @@ impl Disk {
         self.0.bytes_read.swap(0, Relaxed)
     }
 
-    /// Counts one write, resize or sync, and returns the injected error if it is due.
+    /// Counts one operation, and returns the injected error if it is due.
     fn on_operation(&self) -> io::Result<()> {
         match (self.0.errno.load(Relaxed), self.operations_left()) {
             (0, _) => {}
@@ -194,7 +194,7 @@ impl Volume for Faulty<Folder> {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.file.remove(name)
+        self.disk.on_operation().and_then(|()| self.file.remove(name))
     }
 
     fn sync(&self) -> io::Result<()> {

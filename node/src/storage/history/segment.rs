@@ -141,16 +141,19 @@ impl Writer {
     /// Ends the file with a synced end mark.
     pub(super) fn seal(&mut self, volume: &dyn Volume) -> io::Result<()> {
         let file = open(&mut self.file, volume, self.id)?;
+        let was_clean = std::mem::take(&mut self.is_clean);
+
+        // This removes a failed commit. It comes first, because the syncs may fail as that did.
+        let file_bytes = u64::from(self.len) + HEADER_BYTES as u64;
+        file.set_len(file_bytes)?;
+        self.file_bytes = file_bytes;
+
         // The mark says that all before it is synced, so it must not overtake that.
-        if !std::mem::take(&mut self.is_clean) {
+        if !was_clean {
             file.sync()?;
             volume.sync()?;
             mark(file, self.id, self.len, self.end)?;
         }
-
-        let file_bytes = u64::from(self.len) + HEADER_BYTES as u64;
-        file.set_len(file_bytes)?;
-        self.file_bytes = file_bytes;
         file.sync()
     }
 }

@@ -122,6 +122,22 @@ fn synced_messages_survive_many_crashes() {
     crash_at_each_step(1..12);
 }
 
+/// Linux would return its bytes until the next boot, and report no error for a later sync.
+#[test]
+fn a_restart_does_not_find_a_commit_whose_sync_failed() {
+    // The commit begins a segment, or continues one.
+    for synced in [0, 3] {
+        let volume = Memory::default();
+        let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
+        history.append(0, &packed(0..synced)).unwrap();
+        volume.state().fails_syncs = true;
+        history.append(synced, &packed(synced..9)).unwrap_err();
+
+        let (_, messages) = open(&volume, 0, 1 << 20).unwrap();
+        assert!(messages.into_iter().eq((0..synced).map(message)));
+    }
+}
+
 #[test]
 fn a_flipped_bit_is_harmless_or_noticed() {
     let volume = Memory::default();

@@ -23,6 +23,8 @@ pub(super) struct State {
     files: Vec<File>,
     /// Changes fail once this many more have been made.
     pub(super) changes_left: Option<usize>,
+    /// Whether syncs fail, while other changes succeed.
+    pub(super) fails_syncs: bool,
     /// The size of the file system, and what other programs take of it.
     pub(super) total: Option<u64>,
     pub(super) taken: u64,
@@ -40,6 +42,10 @@ impl State {
         let Some(left) = &mut self.changes_left else { return Ok(()) };
         *left = left.checked_sub(1).ok_or(ErrorKind::Other)?;
         Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        if self.fails_syncs { Err(ErrorKind::Other.into()) } else { Ok(()) }
     }
 
     pub(super) fn used(&self) -> u64 {
@@ -132,6 +138,7 @@ impl Volume for Memory {
 
     fn sync(&self) -> io::Result<()> {
         let mut state = self.state();
+        state.sync()?;
         state.change()?;
         state.synced_names = state.names.clone();
         Ok(())
@@ -182,6 +189,7 @@ impl VolumeFile for Handle {
     }
 
     fn sync(&self) -> io::Result<()> {
+        self.0.state().sync()?;
         self.change(|file| file.versions.clear())
     }
 }
