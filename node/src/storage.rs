@@ -109,6 +109,13 @@ pub(crate) struct Batch {
     pub(crate) fetched: Vec<u8>,
 }
 
+impl Batch {
+    /// Estimates the space that it needs.
+    fn bytes(&self) -> u64 {
+        (self.checkpoint.bytes() + self.messages.len() + self.fetched.len()) as u64
+    }
+}
+
 /// An open data directory, locked until it is dropped.
 #[derive(Debug)]
 pub(crate) struct DataDir {
@@ -220,15 +227,23 @@ impl DataDir {
     /// After an error a first part of the batch may be stored, and the call can be repeated. A batch that
     /// would skip an index is refused as invalid input.
     pub(crate) fn commit(&mut self, batch: &Batch) -> Result<(), StorageError> {
-        let mut result = self.try_commit(batch);
-        if matches!(&result, Err(ErrorCause::Io(error)) if is_full(error))
-            && self.history.free_space()
-        {
-            result = self.try_commit(batch);
-        }
-
+        let result = self.making_room(batch.bytes(), |directory| directory.try_commit(batch));
         self.recorded_end.take_if(|_| result.is_err());
         result.map_err(|cause| cause.at(self.directory.path()))
+    }
+
+    /// Calls `write`, which adds about `bytes`. If the disk is full, drops old history and calls it again.
+    fn making_room(
+        &mut self,
+        bytes: u64,
+        write: impl Fn(&mut Self) -> Result<(), ErrorCause>,
+    ) -> Result<(), ErrorCause> {
+        match write(self) {
+            Err(ErrorCause::Io(error)) if is_full(&error) && self.history.free_space(bytes) => {
+                write(self)
+            }
+            result => result,
+        }
     }
 
     fn try_commit(&mut self, batch: &Batch) -> Result<(), ErrorCause> {

@@ -330,13 +330,22 @@ impl History {
         self.sweep()
     }
 
-    /// Drops a segment because the disk is full. Returns whether it has.
-    pub(super) fn free_space(&mut self) -> bool {
-        let Some(id) = self.oldest().filter(|_| self.room.may_borrow()) else { return false };
-        tracing::warn!("the disk is full, so the oldest part of the history is dropped");
-        let bytes = self.shrink_by(id);
-        self.room.on_borrowed(bytes);
-        self.sweep().is_ok()
+    /// Drops a full segment's worth because the disk is full, or more if `incoming` bytes need that. Returns
+    /// whether it has removed any file.
+    pub(super) fn free_space(&mut self, incoming: u64) -> bool {
+        let before = self.bytes();
+        let wanted = self.room.segment_bytes(before).max(2 * incoming);
+        while self.room.debt() < wanted
+            && let Some(id) = self.oldest()
+        {
+            let bytes = self.shrink_by(id);
+            self.room.on_borrowed(bytes);
+        }
+
+        if self.bytes() < before {
+            tracing::warn!("the disk is full, so the oldest part of the history is dropped");
+        }
+        !self.litter.is_empty() && self.sweep().is_ok()
     }
 
     /// Returns the segment to drop next. Those from the store go in their order.

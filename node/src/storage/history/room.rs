@@ -88,17 +88,19 @@ impl Room {
         self.peak = self.peak.saturating_sub(bytes);
     }
 
-    /// Returns whether a full disk may cost a segment. Each has to be paid for with new messages.
-    pub(super) fn may_borrow(&self) -> bool {
-        self.debt == 0
+    /// Returns what a full disk has cost, and new messages have not paid for. Counting it keeps a program
+    /// that takes all free space from erasing the history.
+    pub(super) fn debt(&self) -> u64 {
+        self.debt
     }
 
     pub(super) fn on_borrowed(&mut self, bytes: u64) {
-        self.debt = bytes / 2;
+        self.debt += bytes;
     }
 
+    /// Each byte pays for two, because indexes and the database also take some of what was freed.
     pub(super) fn on_written(&mut self, bytes: u64) {
-        self.debt = self.debt.saturating_sub(bytes);
+        self.debt = self.debt.saturating_sub(2 * bytes);
     }
 }
 

@@ -219,7 +219,7 @@ fn stops_at_the_floor_and_outlasts_a_spike() {
             let indexes = first..first + 30;
             let has_room = commit(history, indexes.clone(), Upkeep::default()).is_ok();
             if has_room
-                || history.free_space() && commit(history, indexes, Upkeep::default()).is_ok()
+                || history.free_space(0) && commit(history, indexes, Upkeep::default()).is_ok()
             {
                 first += 30;
             }
@@ -236,6 +236,28 @@ fn stops_at_the_floor_and_outlasts_a_spike() {
     assert_matches!(stream(&mut history, 100), (1_400.., 6_000));
     volume.state().taken = 0;
     assert_matches!(stream(&mut history, 100), (1_550..=1_701, 9_000));
+}
+
+#[test]
+fn a_full_disk_costs_enough_short_segments_for_the_next_commit() {
+    // The second commit is larger than a segment.
+    for count in [30, 150] {
+        let volume = Memory::default();
+        let (mut history, _) = open(&volume, 0, 1_024 * KIB).unwrap();
+        for indexes in [0..1, 1..2, 2..3, 3..600] {
+            commit(&mut history, indexes, Upkeep::default()).unwrap();
+            history.close().unwrap();
+        }
+        let used = volume.state().used();
+        volume.state().total = Some(used);
+
+        let packed = packed(600..600 + count);
+        history.on_pruned(600);
+        history.append(600, &packed).unwrap_err();
+        assert!(history.free_space(packed.len() as u64));
+        history.append(600, &packed).unwrap();
+        assert_eq!(readable(&history, 400..600).len(), 200);
+    }
 }
 
 #[test]
