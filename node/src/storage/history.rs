@@ -5,6 +5,7 @@
 //! remains of a commit. The oldest segments are dropped as [`room`] requires, except those from which the next
 //! start would fill the node's store.
 
+mod bulk;
 mod frame;
 mod index;
 mod reader;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use gossip_protocol::Wall;
 use gossip_protocol::history::{Run, Runs, unpack};
 
+pub(super) use self::bulk::BulkWriter;
 use self::frame::HEADER_BYTES;
 use self::index::{BLOCK_BYTES, Index};
 pub(crate) use self::reader::HistoryReader;

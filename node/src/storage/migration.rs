@@ -7,12 +7,11 @@
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
-use gossip_protocol::history::pack;
 use redb::{CompactionMode, Database, ReadableDatabase};
 
 use super::directory::Directory;
 use super::error::ErrorCause;
-use super::history::History;
+use super::history::{BulkWriter, History};
 use super::volume::Volume;
 use super::{tables, transact};
 
@@ -28,21 +27,25 @@ pub(super) fn copy(
 ) -> Result<History, ErrorCause> {
     let transaction = database.begin_read()?;
     let first = tables::bounds(&transaction)?.start;
-    let mut packed = Vec::new();
-    for message in tables::load_messages(&transaction)? {
-        pack(&mut packed, |to| to.extend_from_slice(&message));
-    }
+    let mut bytes = 0;
+    tables::visit_messages(&transaction, |_, message| {
+        bytes += (size_of::<u32>() + message.len()) as u64;
+        Ok(())
+    })?;
 
     // An earlier attempt may have left files, and release 0.2.0 may have run since.
     directory.clear_history()?;
-    if directory.free_bytes()? < packed.len() as u64 + SPARE_BYTES {
+    if directory.free_bytes()? < bytes + SPARE_BYTES {
         return Err(io::Error::from(ErrorKind::StorageFull).into());
     }
 
     directory.create_history()?;
     let mut history = History::empty(Arc::clone(volume), first);
     history.set_limit(bytes_max);
-    history.append(first, &packed)?;
+    let mut writer = BulkWriter::new(&mut history, first);
+    tables::visit_messages(&transaction, |_, message| writer.push(message))?;
+    writer.flush()?;
+
     history.close()?;
     directory.add_marker()?;
     Ok(history)

@@ -12,6 +12,7 @@
 //! index.
 
 use std::collections::btree_map::{BTreeMap, Entry};
+use std::io;
 use std::ops::Range;
 
 use gossip_protocol::history::unpack;
@@ -46,10 +47,22 @@ pub(super) fn bounds(transaction: &ReadTransaction) -> Result<Range<u64>, ErrorC
     get_bounds(&transaction.open_table(META)?)
 }
 
-/// Reads the messages of format 1, and checks that they are contiguous.
+/// Reads the messages of format 1.
 pub(super) fn load_messages(transaction: &ReadTransaction) -> Result<Vec<Vec<u8>>, ErrorCause> {
-    let bounds = bounds(transaction)?;
     let mut messages = Vec::new();
+    visit_messages(transaction, |_, message| {
+        messages.push(message.to_vec());
+        Ok(())
+    })?;
+    Ok(messages)
+}
+
+/// Passes each message of format 1 to `visit` with its index, and checks that they are contiguous.
+pub(super) fn visit_messages(
+    transaction: &ReadTransaction,
+    mut visit: impl FnMut(u64, &[u8]) -> io::Result<()>,
+) -> Result<(), ErrorCause> {
+    let bounds = bounds(transaction)?;
     let mut next = bounds.start;
 
     for entry in transaction.open_table(MESSAGES)?.iter()? {
@@ -61,12 +74,15 @@ pub(super) fn load_messages(transaction: &ReadTransaction) -> Result<Vec<Vec<u8>
         // The row should supply the indexes `next..end`. Any further messages at its start have
         // been pruned, which is valid only in the first row.
         let pruned = end.checked_sub(next).and_then(|kept| (packed.len() as u64).checked_sub(kept));
-        let pruned =
-            pruned.filter(|&count| count == 0 || messages.is_empty()).ok_or_else(not_contiguous)?;
-        messages.extend(packed[pruned as usize..].iter().map(|bytes| bytes.to_vec()));
+        let pruned = pruned
+            .filter(|&count| count == 0 || next == bounds.start)
+            .ok_or_else(not_contiguous)?;
+        for (index, message) in (next..).zip(&packed[pruned as usize..]) {
+            visit(index, message)?;
+        }
         next = end;
     }
-    if next == bounds.end { Ok(messages) } else { Err(not_contiguous()) }
+    if next == bounds.end { Ok(()) } else { Err(not_contiguous()) }
 }
 
 pub(super) fn remove_messages(transaction: &WriteTransaction) -> Result<(), ErrorCause> {

@@ -337,6 +337,21 @@ impl Sample {
 }
 
 #[test]
+fn migration_copies_messages_that_fill_several_batches() {
+    let dir = TempDir::new();
+    let (mut data, mut contents) = dir.open().unwrap();
+    let batch = Batch { messages: packed((0..9).map(|n| vec![n; 300_000])), ..Batch::default() };
+    data.commit(&batch).unwrap();
+    contents.apply(&batch);
+    drop(data);
+    let sample = Sample { contents, crashed: Files::new(), closed: dir.files() };
+
+    let dir = TempDir::with(&sample.in_format_1());
+    dir.open().unwrap().0.commit(&Batch::default()).unwrap();
+    assert!(dir.open().unwrap().1 == sample.contents);
+}
+
+#[test]
 fn migration_survives_a_kill_at_any_step() {
     let sample = Sample::new();
     let old = sample.in_format_1();

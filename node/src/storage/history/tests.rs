@@ -179,6 +179,14 @@ fn a_flipped_bit_is_harmless_or_noticed() {
 }
 
 #[test]
+fn a_bulk_writer_holds_only_one_batch() {
+    let (mut history, _) = open(&Memory::default(), 0, 1 << 30).unwrap();
+    let mut writer = BulkWriter::new(&mut history, 0);
+    (0..6).for_each(|_| writer.push(&vec![7; 300_000]).unwrap());
+    assert_eq!(history.end(), 4);
+}
+
+#[test]
 fn a_payload_cannot_imitate_a_frame() {
     let volume = Memory::default();
     let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
