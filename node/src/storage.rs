@@ -2,7 +2,7 @@
 //!
 //! Messages go to the [`history`]. All else is small, and lives in a redb database: the *checkpoint*. A start
 //! fills the node's store from the checkpoint and the messages that follow it. This module adds what redb does
-//! not provide: a damaged file is refused without a panic, a write or a rollback.
+//! not provide: a damaged database is refused without a panic, a write or a rollback.
 //!
 //! Each message has an *index*, which rises by one for each message that the node stores. *Pruning* records
 //! that the node has evicted the messages below an index, which are only history from then on. A *read mark*
@@ -16,6 +16,7 @@
 //! - [`device`] is redb's access to the file afterwards, and outlives I/O errors.
 //! - [`tables`] maps [`Checkpoint`] and [`Contents`] to [`row`]s.
 //! - [`migration`] converts format 1.
+//! - [`salvage`] repairs a directory that has lost messages.
 
 mod claim;
 mod device;
@@ -27,6 +28,7 @@ mod identity;
 mod migration;
 mod overlay;
 mod row;
+mod salvage;
 mod tables;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -72,6 +74,13 @@ pub(crate) struct Contents {
     pub(crate) messages: Vec<(Vec<u8>, bool)>,
     /// The retained values and other stored messages that were not in the arrival queue at the last pruning, by index.
     pub(crate) retained: BTreeMap<u64, Vec<u8>>,
+}
+
+impl Contents {
+    /// The index after the last message.
+    fn end(&self) -> u64 {
+        self.first + self.messages.len() as u64
+    }
 }
 
 /// Changes to the database, which are applied atomically.
@@ -142,7 +151,7 @@ impl DataDir {
     }
 
     /// Opens and verifies the directory, or creates it if it is missing or empty. No stored data changes
-    /// before the first commit.
+    /// before the first commit, unless the directory has [lost messages](salvage).
     ///
     /// # Errors
     ///
@@ -166,7 +175,7 @@ impl DataDir {
             Device::lock(wrap_database(FileBackend::new(directory.open_database(state)?)))?;
         let volume = wrap_history(directory.history());
 
-        let (database, history, contents) = if state == State::Vacant {
+        let (database, history, mut contents) = if state == State::Vacant {
             let history = History::empty(Arc::clone(&volume), 0);
             (create(&directory, &device)?, history, Contents::default())
         } else {
@@ -192,6 +201,7 @@ impl DataDir {
             recorded_end: None,
         };
         opened.limit_history(HISTORY_BYTES_DEFAULT);
+        opened.salvage(&mut contents)?;
         Ok((opened, contents))
     }
 
@@ -256,7 +266,14 @@ impl DataDir {
         }
 
         self.history.trim(batch.upkeep, (batch.messages.len() + batch.fetched.len()) as u64)?;
+        let newest = self.history.newest_segment();
         self.history.append(batch.first, &batch.messages)?;
+        if self.history.newest_segment() != newest {
+            // With an end index inside the new segment, a start notices if that file is missing. The
+            // messages are saved even if this fails, and the next checkpoint records the index too.
+            let _ = self.write_checkpoint(&Checkpoint::default());
+        }
+
         Ok(self.history.append_fetched(&batch.fetched)?)
     }
 
@@ -307,7 +324,7 @@ impl DataDir {
 }
 
 impl Drop for DataDir {
-    /// Records where the history ends, so that the next start notices a missing segment. Nothing is lost if
+    /// Records where the history ends, so that the next start notices if its last messages are missing. Nothing is lost if
     /// this fails.
     fn drop(&mut self) {
         if let Some(end) = self.recorded_end
@@ -330,7 +347,8 @@ fn create(directory: &Directory, device: &Device) -> Result<Database, ErrorCause
     Ok(database)
 }
 
-/// Checks every page that the last commit refers to and reads the contents, without writing.
+/// Checks every page that the last commit refers to and reads the contents, without writing. Their messages
+/// may have holes.
 fn verify(
     device: &Device,
     volume: Arc<dyn Volume>,

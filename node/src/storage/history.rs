@@ -35,6 +35,9 @@ use super::volume::{Volume, ignoring};
 const SPANS: u32 = 8;
 const SPAN_MIN: Duration = Duration::from_secs(1);
 
+/// Messages of the store with their indexes, in that order.
+pub(super) type Indexed = Vec<(u64, Vec<u8>)>;
+
 /// What is to be dropped, apart from what exceeds the limit on size.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Upkeep {
@@ -132,6 +135,11 @@ impl History {
 
     pub(super) fn end(&self) -> u64 {
         self.end
+    }
+
+    /// Returns a number that changes whenever a segment is begun.
+    pub(super) fn newest_segment(&self) -> Option<u64> {
+        self.last.map(|id| id.0)
     }
 
     pub(super) fn set_limit(&mut self, bytes_max: u64) {

@@ -19,6 +19,7 @@ use gossip_protocol::history::unpack;
 use redb::{ReadTransaction, ReadableTable, TableDefinition, TableError, WriteTransaction};
 
 use super::error::ErrorCause;
+use super::history::Indexed;
 use super::row::{self, Rows};
 use super::{Checkpoint, Contents};
 
@@ -48,10 +49,10 @@ pub(super) fn bounds(transaction: &ReadTransaction) -> Result<Range<u64>, ErrorC
 }
 
 /// Reads the messages of format 1.
-pub(super) fn load_messages(transaction: &ReadTransaction) -> Result<Vec<Vec<u8>>, ErrorCause> {
+pub(super) fn load_messages(transaction: &ReadTransaction) -> Result<Indexed, ErrorCause> {
     let mut messages = Vec::new();
-    visit_messages(transaction, |_, message| {
-        messages.push(message.to_vec());
+    visit_messages(transaction, |index, message| {
+        messages.push((index, message.to_vec()));
         Ok(())
     })?;
     Ok(messages)
@@ -93,21 +94,23 @@ pub(super) fn remove_messages(transaction: &WriteTransaction) -> Result<(), Erro
 /// Reads everything that goes with the `messages` from the first index on.
 pub(super) fn load(
     transaction: &ReadTransaction,
-    messages: Vec<Vec<u8>>,
+    messages: Indexed,
 ) -> Result<Contents, ErrorCause> {
     let meta = transaction.open_table(META)?;
     let bounds = get_bounds(&meta)?;
 
     let marks = transaction.open_table(MARKS)?;
-    let mut bitmap = get_bitmap(&marks, bounds.start / MARKS_PER_ROW)?;
-    let mut messages = Vec::from_iter(messages.into_iter().map(|message| (message, false)));
-    for (index, (_, read)) in bounds.clone().zip(&mut messages) {
-        if index % MARKS_PER_ROW == 0 {
-            bitmap = get_bitmap(&marks, index / MARKS_PER_ROW)?;
+    let mut key = bounds.start / MARKS_PER_ROW;
+    let mut bitmap = get_bitmap(&marks, key)?;
+    let with_mark = |(index, message): (u64, Vec<u8>)| {
+        if index / MARKS_PER_ROW != key {
+            key = index / MARKS_PER_ROW;
+            bitmap = get_bitmap(&marks, key)?;
         }
         let (byte, mask) = mark_position(index);
-        *read = bitmap[byte] & mask != 0;
-    }
+        Ok((message, bitmap[byte] & mask != 0))
+    };
+    let messages = messages.into_iter().map(with_mark).collect::<Result<_, ErrorCause>>()?;
 
     let identity = row::get(&meta, IDENTITY_KEY)?;
     let evicted = row::get(&meta, EVICTED_KEY)?;
@@ -165,6 +168,11 @@ pub(super) fn apply(
     }
 
     put_bounds(&mut meta, &bounds)
+}
+
+/// Makes `first` the first index, and keeps the eviction record.
+pub(super) fn skip_to(transaction: &WriteTransaction, first: u64) -> Result<(), ErrorCause> {
+    put_bounds(&mut transaction.open_table(META)?, &(first..first))
 }
 
 /// Marks these messages as read.

@@ -260,11 +260,6 @@ impl StorageBackend for Faulty<FileBackend> {
 }
 
 impl Contents {
-    /// The index after the last message.
-    pub(super) fn end(&self) -> u64 {
-        self.first + self.messages.len() as u64
-    }
-
     /// Applies a batch in memory. This is the model against which [`DataDir::commit`] is tested.
     pub(super) fn apply(&mut self, batch: &Batch) {
         self.apply_checkpoint(&batch.checkpoint);

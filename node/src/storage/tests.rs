@@ -212,9 +212,74 @@ fn missing_or_empty_file_is_reported_as_corruption() {
     let without =
         |part: &str| whole.clone().extract_if(.., |name, _| !name.contains(part)).collect();
     let bare = [files(&[(MARKER, b"")]), files(&[(MARKER, b""), (DATABASE, b"")])];
-    for damaged in [MARKER, "log/", ".log"].map(without).into_iter().chain(bare) {
+    for damaged in [MARKER, "log/"].map(without).into_iter().chain(bare) {
         assert_matches!(open_copy(&damaged), Err(StorageError::Corrupt { .. }));
     }
+}
+
+/// Returns the files of a directory that was killed with three segments of ten messages, and its contents.
+fn with_three_segments() -> (Files, Contents) {
+    let dir = TempDir::new();
+    let (mut data, mut contents) = dir.open().unwrap();
+    for first in [0, 10, 20] {
+        let messages = packed((first..first + 10).map(|index| vec![index as u8; 9]));
+        let mut batch = Batch { first, messages, ..Batch::default() };
+        batch.checkpoint.read = Vec::from_iter((0..first.min(10)).step_by(3));
+        data.history.close().unwrap();
+        data.commit(&batch).unwrap();
+        contents.apply(&batch);
+    }
+    (dir.files(), contents)
+}
+
+/// Removes one segment of [`with_three_segments`], and returns the messages that are left.
+fn lose_segment(files: &mut Files, contents: &Contents, number: usize) -> Vec<(Vec<u8>, bool)> {
+    let name = files.keys().filter(|name| name.ends_with(".log")).nth(number).unwrap().clone();
+    files.remove(&name);
+    let mut messages = contents.messages.clone();
+    messages.drain(10 * number..10 * (number + 1));
+    messages
+}
+
+#[test]
+fn a_missing_segment_is_noticed_and_costs_only_its_messages() {
+    let (files, contents) = with_three_segments();
+    for number in 0..3 {
+        let mut files = files.clone();
+        let messages = lose_segment(&mut files, &contents, number);
+        let dir = TempDir::with(&files);
+        let (mut data, mut salvaged) = dir.open().unwrap();
+        assert!(salvaged == Contents { first: 30, messages, ..contents.clone() });
+
+        // The directory is whole again.
+        let batch = appending(&mut rng(0), &salvaged, 2);
+        data.commit(&batch).unwrap();
+        salvaged.apply(&batch);
+        drop(data);
+        assert!(dir.open().unwrap().1 == salvaged);
+    }
+}
+
+#[test]
+fn salvage_survives_a_kill_at_any_step() {
+    let (mut files, contents) = with_three_segments();
+    let messages = lose_segment(&mut files, &contents, 1);
+    for operations in 0.. {
+        let (dir, disk) = (TempDir::with(&files), Disk::default());
+        disk.fail_after(operations, Errno::IO);
+        let has_finished = disk.open(&dir.0).is_ok();
+        assert!(dir.open().unwrap().1.messages == messages, "after {operations} operations");
+        if has_finished {
+            break;
+        }
+    }
+}
+
+#[test]
+fn refuses_the_segments_of_two_directories() {
+    let (mut files, _) = with_three_segments();
+    files.extend(with_three_segments().0);
+    assert_matches!(open_copy(&files), Err(StorageError::Corrupt { .. }));
 }
 
 /// Damages the database file, and returns whether it is refused. If not, it must be fully usable.
@@ -464,11 +529,12 @@ fn a_retry_on_a_full_disk_does_not_scan_the_file() {
 fn a_commit_of_messages_syncs_once() {
     let (dir, disk) = (TempDir::new(), Disk::default());
     let (mut data, _) = disk.open(&dir.0).unwrap();
+    let batch = |first| Batch { first, messages: packed([vec![1; 1_200]]), ..Batch::default() };
+    // The commit that begins a segment also records that in the database.
+    data.commit(&batch(0)).unwrap();
+
     disk.take_syncs();
-    for first in 0..100 {
-        data.commit(&Batch { first, messages: packed([vec![1; 1_200]]), ..Batch::default() })
-            .unwrap();
-    }
+    (1..=100).for_each(|first| data.commit(&batch(first)).unwrap());
     assert_eq!(disk.take_syncs(), 100);
 }
 

@@ -254,13 +254,8 @@ fn rejects_unusable_directory() {
     assert_refused(1, EXIT_USAGE);
     fs::rename(&newer, &marker).unwrap();
 
-    // A stored message is corrupt.
-    for (path, mut bytes) in snapshot(&directory) {
-        if let Some(index) = memchr::memmem::find(&bytes, b"apple") {
-            bytes[index] = b'A';
-            fs::write(path, bytes).unwrap();
-        }
-    }
+    // The database is corrupt.
+    fs::write(directory.join("gossip.redb"), "damaged").unwrap();
     assert_refused(1, EXIT_USAGE);
 
     // The directory holds unrelated files.

@@ -10,7 +10,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::directories::snapshot;
-use super::{addr, command_line, lab, start};
+use super::{addr, command_line, lab, start, texts};
 use crate::follow::{Background, parse};
 use crate::harness::{Lab, TEST_TIMEOUT, finish, wait_for};
 
@@ -130,6 +130,51 @@ fn damaged_history_is_fetched_again() {
     let _second = start(&lab, 2, &options(2));
     let events = follow(&lab, "2 --from 1h", 1_000);
     assert_eq!((numbers(&events), &events[0]["text"]), (all(1..=1_000), &"apple".into()));
+}
+
+/// The copy's database is newer than its segments, by more than memory holds.
+#[test]
+fn peers_fill_the_hole_in_a_copy_of_a_running_node() {
+    let lab = lab();
+    let options = |host, dir| format!("{host} --data-dir {dir} --join {} {SMALL}", addr(&lab, 1));
+    let [data, backup] = ["data2", "backup"].map(|name| lab.directory().join(name));
+    let _first = start(&lab, 1, &options(1, "data1"));
+    let second = start(&lab, 2, &options(2, "data2"));
+    lab.ok("send-message 2 apple --replicas 1 --timeout 60s");
+    fs::create_dir_all(backup.join("log")).unwrap();
+    for (path, bytes) in snapshot(&data.join("log")) {
+        fs::write(backup.join("log").join(path.file_name().unwrap()), bytes).unwrap();
+    }
+
+    lab.send_many(2, 499);
+    follow(&lab, "1 --from 1h", 500);
+    second.stop();
+    for name in ["gossip.redb", "gossip-format-2"] {
+        fs::copy(data.join(name), backup.join(name)).unwrap();
+    }
+
+    let mut second = start(&lab, 2, &options(2, "backup"));
+    second.log.until("the report", |line| line.contains(" ERROR "));
+    assert_eq!(numbers(&follow(&lab, "2 --from 1h", 500)), all(1..=500));
+}
+
+#[test]
+fn a_start_reports_lost_messages_and_keeps_the_others() {
+    let lab = lab();
+    let node = start(&lab, 1, "1 --data-dir data");
+    lab.ok("send-message 1 red --topic colour --retain");
+    node.stop();
+    let node = start(&lab, 1, "1 --data-dir data");
+    lab.ok("send-message 1 apple");
+    drop(node);
+    let (newest, _) = snapshot(&lab.directory().join("data/log")).pop_last().unwrap();
+    fs::remove_file(newest).unwrap();
+
+    for is_reported in [true, false] {
+        let mut node = start(&lab, 1, "1 --data-dir data");
+        assert_eq!(node.log.so_far().iter().any(|line| line.contains(" ERROR ")), is_reported);
+        assert_eq!(texts(&lab, "1 all"), ["red"]);
+    }
 }
 
 #[test]

@@ -31,6 +31,8 @@ pub(super) struct Index {
 /// What a segment has, without where.
 #[derive(Debug)]
 pub(super) struct Summary {
+    /// As in [`Index`].
+    pub(super) len: u32,
     pub(super) end: u64,
     /// Their place is the segment.
     pub(super) runs: Runs,
@@ -41,10 +43,10 @@ pub(super) struct Summary {
 pub(super) struct Scan {
     pub(super) frames: Vec<Frame>,
     /// The offset and the index after all that is known to have been written, even if it is damaged.
-    len: u32,
+    pub(super) len: u32,
     pub(super) end: u64,
     pub(super) is_damaged: bool,
-    /// Whether the remains of an unfinished commit follow.
+    /// Whether the remains of an unfinished commit follow, or the file has no room for an end mark.
     pub(super) is_torn: bool,
 }
 
@@ -75,7 +77,8 @@ impl Scan {
             }
         }
 
-        scan.is_torn = bytes[used..].iter().any(|byte| *byte != 0);
+        scan.is_torn = bytes[used..].iter().any(|byte| *byte != 0)
+            || bytes.len() < scan.len as usize + HEADER_BYTES;
         scan
     }
 
@@ -111,7 +114,7 @@ impl Index {
     pub(super) fn summary(&self, segment: SegmentId) -> Summary {
         let mut runs = Runs::default();
         runs.extend(self.runs.moved_to(segment.0));
-        Summary { end: self.end, runs }
+        Summary { len: self.len, end: self.end, runs }
     }
 
     /// Writes the index file, and returns its length.
@@ -147,6 +150,7 @@ impl Summary {
         let file = volume.open(&segment.index_name(), Mode::Read).ok()?;
         let bytes = file.read(0, frame::stated_bytes(&file.read(0, HEADER_BYTES).ok()?)?).ok()?;
         let frame = frame::intact(segment, 0, &bytes).next().filter(|it| it.header.offset == 0)?;
-        Some(Self { end: frame.header.first, runs: Runs::decode(&bytes[frame.body])? })
+        let runs = Runs::decode(&bytes[frame.body])?;
+        Some(Self { len: frame.header.synced, end: frame.header.first, runs })
     }
 }

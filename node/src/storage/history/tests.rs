@@ -37,7 +37,7 @@ fn packed(indexes: Range<u64>) -> Vec<u8> {
 fn open(volume: &Memory, first: u64, limit: u64) -> Result<(History, Vec<Vec<u8>>), ErrorCause> {
     let (mut history, messages) = History::open(Arc::new(volume.clone()), first..first)?;
     history.set_limit(limit);
-    Ok((history, messages))
+    Ok((history, messages.into_iter().map(|(_, message)| message).collect()))
 }
 
 /// Appends as a data directory does, for a store that holds only these messages.
@@ -93,6 +93,7 @@ fn crash_at_each_step(seeds: Range<u64>) {
         for changes in [step, rng.random_range(0..20), rng.random_range(0..40), 0] {
             let (mut history, messages) = open(&volume, 0, 1 << 20).unwrap();
             assert!(messages.len() as u64 >= synced, "seed {seed}, step {step}");
+            assert_eq!(messages.len() as u64, history.end());
             assert!(messages.iter().zip(0..).all(|(it, index)| *it == message(index)));
             assert_eq!(readable(&history, 0..history.end()).len(), messages.len());
 
@@ -159,13 +160,12 @@ fn a_flipped_bit_is_harmless_or_noticed() {
         damaged.get_mut(name).unwrap()[at] ^= 1 << (at % 8);
         let volume = Memory::with(damaged.clone());
 
-        // The store needs them all, or the directory is refused as it is.
-        let opened = open(&volume, 0, 1 << 20).map(|(_, messages)| messages);
-        let is_harmless = opened.is_ok();
-        match opened {
-            Ok(messages) => assert!(messages.into_iter().eq((0..8).map(message)), "{name} {at}"),
-            Err(error) => assert_matches!(error, ErrorCause::Corrupt(_)),
-        }
+        // A message that the store lacks leaves a hole.
+        let (history, messages) = open(&volume, 0, 1 << 20).unwrap();
+        let intact = readable(&history, 0..8);
+        let is_harmless = intact.len() == 8;
+        assert!(messages.into_iter().eq(intact.into_iter().map(message)), "{name} {at}");
+        assert_eq!(history.end(), 8, "{name} {at}");
         assert!(volume.files() == damaged);
 
         // As history, they cost one commit at most.
@@ -175,6 +175,33 @@ fn a_flipped_bit_is_harmless_or_noticed() {
             if is_harmless { count == 8 } else { (5..8).contains(&count) },
             "{name} {at}: {count}"
         );
+    }
+}
+
+#[test]
+fn a_segment_that_was_cut_short_is_noticed() {
+    let volume = Memory::default();
+    let (mut history, _) = open(&volume, 0, 1 << 20).unwrap();
+    for indexes in [0..2, 2..4] {
+        history.append(indexes.start, &packed(indexes)).unwrap();
+    }
+    history.close().unwrap();
+    let segment = history.last.unwrap();
+
+    let boundary = HEADER_BYTES + packed(0..2).len();
+    for (len, left) in [(0, 0), (boundary, 2), (boundary + 30, 2)] {
+        let mut files = volume.files();
+        let bytes = files.get_mut(&segment.name()).unwrap();
+        bytes.truncate(len);
+        assert!(index::Scan::of(segment, bytes).is_torn);
+
+        // The node must not be told that it has what only the index lists, or it would not fetch that.
+        for first in [0, 4] {
+            let (mut history, _) = open(&Memory::with(files.clone()), first, 1 << 20).unwrap();
+            let changes = history.take_changes();
+            assert!(changes.runs.iter().flat_map(Run::ids).eq((0..left).map(id)));
+            assert_eq!(changes.end, 4);
+        }
     }
 }
 
