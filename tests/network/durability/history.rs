@@ -110,6 +110,32 @@ fn a_host_that_was_down_or_is_new_fetches_the_history() {
     assert_eq!(numbers(&follow(&lab, "3 --from 1h", 2_000)), all(1..=2_000));
 }
 
+/// All messages are in one file of the first node, so its catalogue cannot tell what fits.
+#[test]
+fn a_low_limit_is_reported_and_the_history_grows_back_when_it_is_raised() {
+    let lab = lab();
+    let options = |host| format!("{host} --data-dir data{host} --join {} {SMALL}", addr(&lab, 1));
+    let _first = start(&lab, 1, &options(1));
+    lab.send_many(1, 6_000);
+    let of_second = || {
+        lab.ok("check-node 2 --history --timeout 60s");
+        let mut status = lab.json("status");
+        let histories = status["networks"][0]["histories"].as_array_mut().unwrap();
+        histories.iter_mut().find(|it| it["node"] == 2).unwrap().take()
+    };
+
+    let second = start(&lab, 2, &format!("{} --history-bytes-max 200KiB", options(2)));
+    let short = of_second();
+    let count = |name: &str| short[name].as_u64().unwrap();
+    assert!(count("excluded_count") > 0 && count("message_count") < 6_000, "{short}");
+    assert_eq!(count("unobtainable_count"), 0);
+
+    second.stop();
+    let _second = start(&lab, 2, &format!("{} --history-bytes-max 1GiB", options(2)));
+    assert_eq!(of_second()["message_count"], 6_000);
+    assert_eq!(numbers(&follow(&lab, "2 --from 1h", 6_000)), all(1..=6_000));
+}
+
 #[test]
 fn damaged_history_is_fetched_again() {
     let lab = lab();

@@ -2,7 +2,7 @@
 
 /// A history has room while this fraction of its limit is free. One that drops segments has less than that.
 const FREE_DIVISOR: u64 = 5;
-/// A change by less than this fraction of the limit is not worth a round.
+/// Histories that differ by less than this fraction, which is two segments, count as equally long.
 const CHANGE_DIVISOR: u64 = 8;
 
 /// The size of a history, and its limits. Not a stable API.
@@ -31,14 +31,14 @@ impl HistorySize {
         self.bytes_max < self.configured_bytes_max
     }
 
-    /// Returns by how much the limit must grow, or how much must be dropped, for the members to be asked again.
-    pub(crate) fn notable_change(self) -> u64 {
-        self.bytes_max / CHANGE_DIVISOR
+    /// Returns the part of an amount from which a difference matters.
+    pub(crate) fn notable_part(amount: u64) -> u64 {
+        amount / CHANGE_DIVISOR
     }
 
     /// Whether the history has room for messages that did not fit within an `earlier` limit.
     pub(super) fn has_outgrown(self, earlier: u64, was_full: bool) -> bool {
-        let margin = if was_full { 0 } else { self.notable_change() };
+        let margin = if was_full { 0 } else { Self::notable_part(earlier) };
         self.has_room() && self.bytes_max > earlier.saturating_add(margin)
     }
 }

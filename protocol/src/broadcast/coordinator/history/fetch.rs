@@ -131,8 +131,13 @@ impl Fetch {
 
     /// Call this when a full history has dropped messages, which may leave it shorter than another.
     pub(super) fn on_dropped(&mut self, bytes: u64, size: HistorySize) {
+        if self.is_writing {
+            // What was fetched does not fit, so the history is not whole until it is compared again.
+            self.sources.iter_mut().for_each(|source| source.excluded = None);
+        }
+
         self.dropped_bytes += bytes;
-        if self.dropped_bytes >= size.notable_change() {
+        if self.dropped_bytes >= HistorySize::notable_part(size.bytes_max) {
             self.dropped_bytes = 0;
             self.sources.begin_round();
             self.tick_soon();

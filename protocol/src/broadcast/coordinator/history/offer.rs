@@ -1,8 +1,10 @@
 //! A source's *offer*: what its catalogue lists and this node lacks.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::download::{Download, Tokens};
+use crate::broadcast::history::HistorySize;
 use crate::broadcast::ledger::Ledger;
 use crate::datagram::history::{Catalogue, REQUEST_RANGES_MAX, Wanted};
 use crate::datagram::transfer::Chunk;
@@ -64,8 +66,7 @@ pub(super) struct Compared {
 
 /// Gets a source's catalogue, as far back as this history's limit reaches.
 ///
-/// A full history first gets the whole catalogue, to find out whether the source reaches further back. The
-/// shorter catalogue has up to one segment more than the limit, so histories with equal limits exclude nothing.
+/// A full history first gets the whole catalogue, to find out whether the source reaches further back.
 #[derive(Debug)]
 pub(super) struct Comparison {
     pub(super) download: Download,
@@ -86,7 +87,7 @@ impl Comparison {
         tokens: &mut Tokens,
         ledger: &Ledger,
         peer: NodeId,
-        addr: Option<std::net::SocketAddr>,
+        addr: Option<SocketAddr>,
         age_max: Option<Duration>,
     ) -> Self {
         let (step, bytes_max) = match ledger.history_has_room(&fx.config.limits) {
@@ -118,10 +119,7 @@ impl Comparison {
                 self.step = Step::Fitting(Some(offer));
                 return None;
             }
-            Step::Fitting(whole) => whole.take().map(|mut whole| {
-                whole.strike(&catalogue.ranges.iter().map(|(ids, _)| *ids).collect());
-                IdSet::from_iter(whole.0).count()
-            }),
+            Step::Fitting(whole) => whole.take().map(|it| excluded(ledger, it, &catalogue, &offer)),
         };
         Some(Compared { asked_at: self.asked_at, offer, excluded })
     }
@@ -132,6 +130,21 @@ impl Comparison {
             self.download.restart(fx, tokens, wanted);
         }
     }
+}
+
+/// Counts what the node lacks of a `whole` catalogue and will not fetch, given the `fitting` one and its `offer`.
+///
+/// Histories with equal limits differ by a segment, so that much does not count. The fitting catalogue therefore has
+/// up to one segment more than the limit. But if that is a large part of this history, it counts after all.
+fn excluded(ledger: &Ledger, mut whole: Offer, fitting: &Catalogue, offer: &Offer) -> u64 {
+    let Some(history) = &ledger.history else { return 0 };
+    whole.strike(&fitting.ranges.iter().map(|(ids, _)| *ids).collect());
+    let older = IdSet::from_iter(whole.0).count();
+
+    let dropped = offer.0.iter().flat_map(|ids| history.dropped.ids().common_with(*ids));
+    let dropped = dropped.collect::<IdSet>().count();
+    let is_notable = older > 0 || dropped > HistorySize::notable_part(history.on_disk.count());
+    if is_notable { older.saturating_add(dropped) } else { 0 }
 }
 
 fn history_bytes_max(ledger: &Ledger) -> u64 {
