@@ -313,7 +313,7 @@ pub(crate) struct NodeHistory {
     pub(crate) message_count: u64,
     /// The messages that it is still fetching or asking for.
     pub(crate) missing_count: u64,
-    /// The messages that are missing from its middle, because no member that it could reach had them.
+    /// The messages that it lacks, because no member that it could reach had them.
     pub(crate) unobtainable_count: u64,
     /// The older messages that another member has, and for which it has no room; null if unknown.
     pub(crate) excluded_count: Option<u64>,

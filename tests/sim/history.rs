@@ -197,6 +197,13 @@ fn replacing_full_hosts_in_turn_waits_for_none_that_has_left() {
         simulation.leave(old);
         simulation.run_for(secs(3)).unwrap();
     }
+
+    // A higher limit makes it seek all that once more.
+    simulation.leave(6);
+    simulation.run_for(secs(3)).unwrap();
+    simulation.limit_history(6, HISTORY.bytes_max * 2);
+    simulation.start(6);
+    assert!(simulation.run_until(secs(20), millis(100), |it| is_whole(it, 6)).unwrap().is_some());
 }
 
 #[test]
@@ -244,6 +251,46 @@ fn a_slow_disk_holds_only_a_sender_without_a_history() {
 
     let (took, saved) = outrun_a_disk(Some(HISTORY));
     assert!(took < secs(2) && saved < 300, "{took:?}, {saved}");
+}
+
+#[test]
+fn a_slow_disk_holds_no_sender_whose_messages_it_has_saved() {
+    let mut simulation = cluster(3, 1, millis(1));
+    let slow = HistorySettings { latency: secs(1), ..HISTORY };
+    for (node, history) in (1..).zip([Some(HISTORY), Some(slow), None]) {
+        simulation.set_application(node, application(history));
+        simulation.start(node);
+    }
+    simulation.run_for(secs(10)).unwrap();
+    let is_open = |it: &mut Simulation| it.ask(3, |node, now| node.send_window(now)) > Some(0);
+
+    stream(&mut simulation, 1, 60);
+    stream(&mut simulation, 3, 1);
+    stream(&mut simulation, 1, 5);
+    assert!(!is_open(&mut simulation));
+
+    stream(&mut simulation, 1, 150);
+    assert!(is_open(&mut simulation));
+}
+
+#[test]
+fn losing_the_first_messages_of_a_sender_counts() {
+    let mut simulation = cluster(2, 1, millis(1));
+    simulation.set_application(1, application(None));
+    simulation.set_application(2, application(Some(HISTORY)));
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(10)).unwrap();
+    stream(&mut simulation, 2, 1);
+
+    simulation.leave(2);
+    simulation.run_for(secs(3)).unwrap();
+    stream(&mut simulation, 1, 120);
+    simulation.start(2);
+
+    settle(&mut simulation).unwrap();
+    let lost = take_counts(&mut simulation, 2).1;
+    assert!(lost > 0);
+    assert_eq!(gauge(&simulation, 2, "history_unobtainable_messages"), lost);
 }
 
 #[test]

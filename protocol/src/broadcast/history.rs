@@ -62,6 +62,10 @@ pub(crate) struct History {
     /// The store's revision when the last write began.
     pub(crate) packed_revision: u64,
     pub(crate) abandoned: IdSet,
+    /// The ids that were abandoned although they belong in this history.
+    pub(crate) lost: IdSet,
+    /// The ids whose messages exceed this node's limit.
+    pub(crate) oversize: IdSet,
     /// The ids that memory has given up, and whose gap is reported once they are abandoned.
     pub(crate) unreported: IdSet,
     /// Each sender's ids up to the last that was dropped. They are fetched again only if there is room.
@@ -87,6 +91,7 @@ impl History {
         self.runs.add(run);
         self.on_disk.extend([run.ids]);
         self.abandoned.subtract(run.ids);
+        self.lost.subtract(run.ids);
         self.unreported.subtract(run.ids);
     }
 
@@ -118,9 +123,15 @@ impl History {
         has_grown
     }
 
+    /// Returns how many messages it lacks because no member could supply them.
+    pub(crate) fn unobtainable(&self) -> u64 {
+        let lost = self.lost.ids().iter().flat_map(|ids| self.abandoned.ids().common_with(ids));
+        lost.flat_map(|ids| self.dropped.ids().missing_in(ids)).collect::<IdSet>().count()
+    }
+
     /// Extends the history's reach to these ids, which it is about to fetch.
-    pub(crate) fn reach_back_to(&mut self, ranges: &[IdRange]) {
-        ranges.iter().for_each(|ids| self.dropped.subtract(IdRange::starting_at(ids.first_id())));
+    pub(crate) fn reach_back_to(&mut self, ranges: impl Iterator<Item = IdRange>) {
+        ranges.for_each(|ids| self.dropped.subtract(IdRange::starting_at(ids.first_id())));
     }
 
     /// Records that `last` and its sender's earlier messages had been sent by this time.
@@ -182,7 +193,8 @@ impl History {
     /// Forgets a sender that has no saved message.
     pub(crate) fn forget(&mut self, origin: Origin) {
         let all = IdRange::starting_at(MessageId { origin, sequence: 1 });
-        for set in [&mut self.abandoned, &mut self.unreported, &mut self.dropped] {
+        let Self { abandoned, lost, oversize, unreported, dropped, .. } = self;
+        for set in [abandoned, lost, oversize, unreported, dropped] {
             set.subtract(all);
         }
         self.dates.remove(&origin);

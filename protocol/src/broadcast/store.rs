@@ -389,7 +389,10 @@ impl Store {
     /// it as a gap. If it is a new retained value, its topic becomes unknown.
     pub(crate) fn refuse(&mut self, now: Monotonic, rumor: &Rumor<'_>, why: Unsent) {
         let id = rumor.id;
-        self.ledger.abandon(IdRange::one(id));
+        match why {
+            Unsent::Declined => self.ledger.on_oversize(id),
+            Unsent::Evicted => self.ledger.abandon(IdRange::one(id)),
+        }
         self.ledger.history.iter_mut().for_each(|history| history.set_date(id, rumor.sent_at));
         self.ledger.refuse(now, id, rumor.stamp());
         let date = Date::new(id.sequence, rumor.sent_at, now, rumor.age());

@@ -70,7 +70,7 @@ impl Node {
     /// Ends a write, whether or not it has succeeded. The stored messages before the index `saved_end`
     /// need no saving. From the first call on, senders wait while half of the retention is unsaved.
     pub fn on_write_ended(&mut self, saved_end: u64) {
-        self.broadcast.on_write_ended(&self.fx, saved_end);
+        self.broadcast.on_write_ended(&mut self.fx, saved_end);
     }
 
     pub fn report_history_size(&mut self, size: HistorySize) {

@@ -19,7 +19,7 @@ with_statistics! {
         pub history_age_us: u64 as Gauge,
         /// Messages that the history lacks, and that the node is fetching or asking other members for.
         pub history_missing_messages: u64 as Gauge,
-        /// Messages that are missing from the middle of the history, because no reachable member could supply them.
+        /// Messages that the history lacks, because no reachable member had them. Those that all had dropped before it began do not count.
         pub history_unobtainable_messages: u64 as Gauge,
         /// Older messages that another member has, and for which the history has no room.
         pub history_excluded_messages: u64 as Gauge,

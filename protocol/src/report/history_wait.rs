@@ -38,7 +38,10 @@ impl HistoryWait {
 impl fmt::Display for HistoryWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let members = list(&self.members, &self.names);
-        write!(f, "looks for {} messages of its history, and waits ", self.messages)?;
+        match self.messages {
+            0 => f.write_str("does not know whether its history is whole, and waits ")?,
+            messages => write!(f, "looks for {messages} messages of its history, and waits ")?,
+        }
 
         match self.cause {
             HistoryWaitCause::CatchingUp => f.write_str("until it has caught up"),
@@ -46,8 +49,8 @@ impl fmt::Display for HistoryWait {
             HistoryWaitCause::Disk => f.write_str("until its data directory is writable again"),
             HistoryWaitCause::Absent => write!(
                 f,
-                "for up to {:.0} s more for absent members that may have them: {members}; if they \
-                 are gone for good, run `gossip forget-member` for each",
+                "for up to {:.0} s more for members that have stopped or do not answer: {members}; \
+                 if they are gone for good, run `gossip forget-member` for each",
                 self.time_left.as_secs_f64()
             ),
         }

@@ -304,8 +304,7 @@ impl Simulation {
             node.restore_members(&running.disk.members);
         }
         if let Some(settings) = running.behaviour.history {
-            let is_replacement = member.starts > 1;
-            member.history.get_or_insert_with(|| Box::new(History::new(settings, is_replacement)));
+            member.history.get_or_insert_with(|| Box::new(History::new(settings, self.at)));
             node.keep_history();
         }
         if running.disk.is_used() && has_own_number {

@@ -80,12 +80,12 @@ pub(super) struct History {
     /// When the last write began, and the periods in which messages arrived that were evicted before a write.
     written_at: u64,
     pub(super) lags: Vec<RangeInclusive<u64>>,
-    /// Whether a crash or a new disk has lost messages that the node had stored.
-    pub(super) has_lost_writes: bool,
+    /// When a crash or a new disk last lost messages that the node had stored.
+    pub(super) lost_writes_at: u64,
 }
 
 impl History {
-    pub(super) fn new(settings: HistorySettings, is_replacement: bool) -> Self {
+    pub(super) fn new(settings: HistorySettings, at: u64) -> Self {
         Self {
             settings,
             disk_bytes: usize::MAX,
@@ -107,7 +107,7 @@ impl History {
             beyond_limit: BTreeSet::new(),
             written_at: 0,
             lags: Vec::new(),
-            has_lost_writes: is_replacement,
+            lost_writes_at: at,
         }
     }
 
@@ -159,7 +159,9 @@ impl History {
     /// Ends the write in progress if it is half done, and loses it otherwise. A graceful stop saves all.
     pub(super) fn on_stop(&mut self, at: u64, node: &mut Node, disk: &mut Disk, is_graceful: bool) {
         self.jobs.clear();
-        self.has_lost_writes |= !is_graceful;
+        if !is_graceful {
+            self.lost_writes_at = at;
+        }
         let half = nanos(self.settings.latency) / 2;
         if let Some(write) = self.write.take().filter(|it| is_graceful || it.ends_at <= at + half) {
             self.apply(at, write, disk, |_, _| ());

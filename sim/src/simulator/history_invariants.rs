@@ -73,7 +73,7 @@ impl Simulation {
 
             // Histories differ by a segment at each end, and by what they have twice.
             let is_full = history.is_disk_short() && history.bytes() >= history.limit() * 4 / 5;
-            if is_whole && is_full && longest > history.limit() * 2 {
+            if is_whole && is_full && longest > history.limit() * 3 / 2 {
                 return Some(format!("the disk of node {} is too small to be whole", member.id));
             }
             if !is_whole && !(is_full && longest > history.limit()) {
@@ -203,8 +203,9 @@ impl Simulation {
         match observed.stored_at(member, id) {
             Some(at) => history.lags.iter().any(|lag| lag.contains(&at)),
             None => {
+                let lagged_until = history.lags.last().map_or(0, |lag| *lag.end());
                 observed.has_ever_stored(member, id)
-                    && (history.has_lost_writes || !history.lags.is_empty())
+                    && self.checker.sent[&id].at <= history.lost_writes_at.max(lagged_until)
             }
         }
     }

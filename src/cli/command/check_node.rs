@@ -132,8 +132,8 @@ fn check_history(record: &Record, node: NodeId) -> Result<(), Error> {
     } else if let absent @ 1.. = gauge("history_absent_members") {
         (
             format!("it waits for the history of {}", count(absent, "absent member")),
-            "start the members that `gossip list-members` shows as failed or left, or run \
-             `gossip forget-member` for those that are gone for good",
+            "its log names them; start them, or run `gossip forget-member` for those that are gone \
+             for good",
         )
     } else if let Some(missing) = messages("history_missing_messages") {
         (format!("it has yet to fetch {missing}"), wait)

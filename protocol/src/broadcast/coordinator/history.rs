@@ -153,7 +153,7 @@ impl Broadcast {
     }
 
     /// See [`Node::on_write_ended`](crate::Node::on_write_ended).
-    pub(crate) fn on_write_ended(&mut self, fx: &Effects, saved_end: u64) {
+    pub(crate) fn on_write_ended(&mut self, fx: &mut Effects, saved_end: u64) {
         let store = &mut self.store;
         let delivery = self.delivery.get_or_insert_default();
         let unsaved = store.extend_to_newest(delivery.unsaved.unwrap_or_default());
@@ -166,7 +166,7 @@ impl Broadcast {
             history.has_new_holes |= written.ids().iter().any(has_failed);
         }
         if let Some(exchange) = &mut self.exchange {
-            exchange.fetch.on_write_ended(fx.now);
+            exchange.fetch.on_write_ended(fx, &self.store.ledger);
         }
     }
 
@@ -187,7 +187,9 @@ impl Broadcast {
 
     pub(crate) fn take_fetched(&mut self, fx: &mut Effects) -> Vec<Fetched> {
         let Some(exchange) = &mut self.exchange else { return Vec::new() };
-        exchange.fetch.take_fetched(fx)
+        let pages = exchange.fetch.take_fetched(fx);
+        pages.iter().flat_map(Fetched::oversize).for_each(|id| self.store.ledger.on_oversize(id));
+        pages
     }
 
     pub(crate) fn has_fetched(&self) -> bool {
@@ -233,7 +235,7 @@ impl Broadcast {
             history_messages: history.on_disk.count(),
             history_age_us: age.as_micros() as u64,
             history_missing_messages: progress.missing_messages,
-            history_unobtainable_messages: self.store.unobtainable(),
+            history_unobtainable_messages: history.unobtainable(),
             history_excluded_messages: progress.excluded_messages,
             history_absent_members: progress.absent_members,
             is_history_whole: (self.catch_up.is_done() && progress.is_whole).into(),

@@ -10,8 +10,8 @@ use super::{Date, Ledger};
 use crate::broadcast::history::{Cause, HistorySize, Loss, Run};
 use crate::config::Limits;
 use crate::datagram::extension::Unsent;
-use crate::ids::Origin;
 use crate::ids::set::{Checksum, IdRange, IdSet};
+use crate::ids::{MessageId, Origin};
 use crate::time::{Now, Wall};
 
 pub(super) static NO_IDS: IdSet = IdSet::EMPTY;
@@ -92,6 +92,12 @@ impl Ledger {
         };
         let beyond = Vec::from_iter(history.dropped.ids().iter().filter(is_beyond));
         beyond.into_iter().for_each(|ids| self.abandon(ids));
+    }
+
+    /// Abandons a message that exceeds this node's limit, and keeps it out of the offers.
+    pub(crate) fn on_oversize(&mut self, id: MessageId) {
+        self.history.iter_mut().for_each(|history| history.oversize.insert(id));
+        self.abandon(IdRange::one(id));
     }
 
     /// Like [`Ledger::abandon`], and remembers by when the messages had been sent, if that is known.

@@ -14,12 +14,4 @@ impl Store {
         self.ledger.history.as_ref().is_some_and(|history| history.on_disk.ids().contains(previous))
             && self.get(previous).is_none_or(|record| record.first_copy().retained().is_none())
     }
-
-    /// Returns how many messages are in holes of the history that no member could fill.
-    pub(crate) fn unobtainable(&self) -> u64 {
-        let Some(history) = &self.ledger.history else { return 0 };
-        let holes = history.abandoned.ids().iter().filter(|ids| self.is_hole_in_history(*ids));
-        let within_reach = holes.flat_map(|ids| history.dropped.ids().missing_in(ids));
-        within_reach.fold(0, |sum, ids| sum.saturating_add(ids.more).saturating_add(1))
-    }
 }

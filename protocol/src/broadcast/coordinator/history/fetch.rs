@@ -4,7 +4,8 @@
 //!    up, when an id is newly sought, and when the history's room has grown. A member that returns is asked too.
 //! 2. The sources take [turns](super::turn) to send what they offer.
 //! 3. Sought ids that nobody offers are *noted*. The peers get time to save, and are asked once more. **A noted id
-//!    is abandoned when every source that counts has answered, and none offers it.** An offer undoes that.
+//!    is abandoned when every source that counts has answered, and none offers it.** An offer undoes that,
+//!    so further rounds follow at growing intervals.
 //! 4. **The history is whole when all have answered, no offer remains and nothing is sought,** unless its disk
 //!    keeps it shorter than that of a member.
 //!
@@ -32,11 +33,14 @@ use crate::time::timers::Due;
 
 /// The least time between two scans of the ledger, and the interval at which the fetch is checked.
 const INTERVAL: Duration = Duration::from_millis(100);
+/// What each sought or offered range adds to that. A check visits them all, and the node relays nothing meanwhile.
+const INTERVAL_PER_RANGE: Duration = Duration::from_micros(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Fetch {
     pub(super) timer: Due,
-    ticked_at: Monotonic,
+    /// When the interval since the last check ends.
+    rests_until: Monotonic,
     /// What the last call of [`Fetch::watch`] saw.
     members_revision: u64,
     was_full: bool,
@@ -91,10 +95,16 @@ impl Fetch {
         self.turn.iter_mut().for_each(|turn| turn.on_saved(ids));
     }
 
-    pub(super) fn on_write_ended(&mut self, now: Monotonic) {
-        let is_sending = self.turn.as_ref().is_some_and(|turn| !turn.download.has_ended());
-        if std::mem::take(&mut self.is_writing) && !is_sending {
-            self.timer.at(now);
+    pub(super) fn on_write_ended(&mut self, fx: &mut Effects, ledger: &Ledger) {
+        if !std::mem::take(&mut self.is_writing) {
+            return;
+        }
+
+        if let Some(turn) = self.turn.as_mut().filter(|turn| turn.download.has_ended()) {
+            turn.on_request_saved(fx, &mut self.sources.tokens, ledger);
+        }
+        if self.turn.as_ref().is_none_or(|turn| turn.download.has_ended()) {
+            self.timer.at(fx.now);
         }
     }
 
@@ -170,7 +180,7 @@ impl Fetch {
     }
 
     fn tick_soon(&mut self) {
-        self.timer.at(self.ticked_at + INTERVAL);
+        self.timer.at(self.rests_until);
     }
 }
 
@@ -182,10 +192,11 @@ impl Fetch {
         store: &mut Store,
         conditions: &Conditions<'_>,
     ) {
-        self.ticked_at = fx.now;
         self.sources.update(fx, &store.ledger, conditions);
         let may_ask = self.update_phase(fx.now, conditions);
-        if self.sought.scan(fx, &mut store.ledger, conditions.age_max) {
+        let is_retry =
+            store.ledger.history.as_ref().is_some_and(|it| self.sought.take_retry(fx.now, it));
+        if self.sought.scan(fx, &mut store.ledger, conditions.age_max) || is_retry {
             self.sources.begin_round();
         }
         self.check_turn(fx, &store.ledger, conditions);
@@ -199,12 +210,19 @@ impl Fetch {
             self.decide(fx, store, census, &offered, conditions);
             let busy = self.turn.as_ref().map(Turn::source);
             self.sources.compare(fx, &store.ledger, busy, census, conditions);
-            self.begin_turn(fx, conditions);
+            self.begin_turn(fx, &store.ledger, conditions);
         }
 
-        let is_seeking = !self.sought.ids().is_empty();
         self.wait_log.update(self.sought.ids(), &self.sources, census, conditions);
-        if is_seeking || self.turn.is_some() || self.sources.have_work(census) {
+        self.set_timer(census);
+    }
+
+    fn set_timer(&mut self, census: Census) {
+        let ranges = self.sought.ids().ranges() + self.sources.ranges();
+        self.rests_until = census.now + INTERVAL + INTERVAL_PER_RANGE * ranges as u32;
+        self.sought.retry_at().into_iter().for_each(|at| self.timer.at(at));
+
+        if !self.sought.ids().is_empty() || self.turn.is_some() || self.sources.have_work(census) {
             self.tick_soon();
         } else if self.phase == Phase::CaughtUp {
             self.sought.on_filled();
@@ -252,7 +270,7 @@ impl Fetch {
         }
 
         if self.sources.have_answered(census) {
-            self.sought.abandon_noted(fx, store, offered);
+            self.sought.abandon_noted(fx, store, offered, conditions);
         }
         if let Some(wait) = self.sought.note(&mut store.ledger, offered, conditions) {
             self.sources.iter_mut().for_each(|source| source.answers_from = fx.now + wait);
@@ -265,7 +283,7 @@ impl Fetch {
         let node = turn.source();
         let Some(source) = self.sources.get_mut(node) else { return };
 
-        let passed = turn.take_passed(!self.is_writing);
+        let passed = turn.take_passed();
         source.offer.strike(&passed);
         self.sought.note_struck(ledger, &passed);
 
@@ -275,33 +293,31 @@ impl Fetch {
             return source.on_stalled(fx.now, silence, conditions);
         }
 
-        let mut goes_on = !source.is_absent() && !source.offer.is_empty();
-        let next_request = source.offer.next_request();
+        let is_done = source.offer.is_empty() || (turn.download.has_ended() && !self.is_writing);
+        let mut goes_on = !source.is_absent() && !is_done;
         if turn.is_over(source) {
             source.rate = Some(turn.take_rate(fx.now));
             goes_on &= !source.is_stale && !source.owes_answer(fx.now);
             goes_on &= self.sources.best(fx) == Some(node);
         }
 
-        if !goes_on {
-            return turn.download.cancel(fx, &mut self.sources.tokens);
+        if goes_on {
+            self.turn = Some(turn);
+        } else {
+            turn.download.cancel(fx, &mut self.sources.tokens);
         }
-        if turn.download.has_ended() && !self.is_writing {
-            turn.download.restart(fx, &mut self.sources.tokens, next_request);
-        }
-        self.turn = Some(turn);
     }
 
     /// If the best source is sending its catalogue, the turn waits for that.
-    fn begin_turn(&mut self, fx: &mut Effects, conditions: &Conditions<'_>) {
+    fn begin_turn(&mut self, fx: &mut Effects, ledger: &Ledger, conditions: &Conditions<'_>) {
         if self.turn.is_none()
             && !self.is_writing
             && conditions.can_write
             && let Some(node) = self.sources.best(fx)
             && let Some(source) = self.sources.get_mut(node).filter(|it| it.comparison.is_none())
         {
-            let wanted = source.offer.next_request();
-            self.turn = Some(Turn::begin(fx, &mut self.sources.tokens, node, wanted, conditions));
+            let offer = source.offer.clone();
+            self.turn = Turn::begin(fx, &mut self.sources.tokens, ledger, node, offer, conditions);
         }
     }
 }

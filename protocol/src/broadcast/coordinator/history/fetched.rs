@@ -6,6 +6,7 @@ use crate::datagram::codec;
 use crate::datagram::frame::Rumor;
 use crate::datagram::history::{Catalogue, PageHeader};
 use crate::effects::Effects;
+use crate::ids::MessageId;
 use crate::ids::set::IdRange;
 use crate::time::Wall;
 
@@ -66,11 +67,14 @@ impl Fetched {
         packed
     }
 
-    fn pack_into(&self, to: &mut Vec<u8>) {
-        let body = self.page.body();
-        let messages = unpack(body).filter_map(|range| Saved::decode(&body[range]));
+    /// Iterates over the messages that exceed this node's limit, and so are not saved.
+    pub(super) fn oversize(&self) -> impl Iterator<Item = MessageId> {
+        let messages = (self.page.body().len() > self.payload_bytes_max).then(|| self.messages());
+        messages.into_iter().flatten().filter(|it| !self.fits(it)).map(|message| message.rumor.id)
+    }
 
-        for message in messages.filter(|message| self.accepts(&message.rumor)) {
+    fn pack_into(&self, to: &mut Vec<u8>) {
+        for message in self.messages().filter(|message| self.fits(message)) {
             // Only the age can be compared between hosts. The path is of no use here.
             let annotation = message.rumor.annotation;
             let aged = Annotation::with_age(annotation, message.age(self.page.header.wall));
@@ -80,8 +84,15 @@ impl Fetched {
         }
     }
 
-    fn accepts(&self, rumor: &Rumor<'_>) -> bool {
-        rumor.payload.len() <= self.payload_bytes_max
-            && self.requested.iter().any(|ids| ids.overlaps(IdRange::one(rumor.id)))
+    /// Iterates over the valid messages that were requested.
+    fn messages(&self) -> impl Iterator<Item = Saved<'_>> {
+        let body = self.page.body();
+        let messages = unpack(body).filter_map(|range| Saved::decode(&body[range]));
+        messages
+            .filter(|it| self.requested.iter().any(|ids| ids.overlaps(IdRange::one(it.rumor.id))))
+    }
+
+    fn fits(&self, message: &Saved<'_>) -> bool {
+        message.rumor.payload.len() <= self.payload_bytes_max
     }
 }

@@ -1,5 +1,6 @@
 //! A source's *offer*: what its catalogue lists and this node lacks.
 
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ use crate::ids::{NodeId, Origin};
 use crate::time::Monotonic;
 
 /// Oldest first.
-#[derive(Debug, Default)]
-pub(super) struct Offer(Vec<IdRange>);
+#[derive(Clone, Debug, Default)]
+pub(super) struct Offer(VecDeque<IdRange>);
 
 impl Offer {
     /// Lists what the node lacks of a catalogue, whether or not its history has room for that.
@@ -36,23 +37,37 @@ impl Offer {
         self.0.is_empty()
     }
 
-    pub(super) fn ranges(&self) -> &[IdRange] {
-        &self.0
+    pub(super) fn ranges(&self) -> impl ExactSizeIterator<Item = IdRange> {
+        self.0.iter().copied()
     }
 
-    /// Returns the request for its oldest messages.
-    pub(super) fn next_request(&self) -> Wanted {
-        Wanted::Messages(self.0.iter().copied().take(REQUEST_RANGES_MAX).collect())
+    /// Removes its oldest ranges, and returns the request for what the node still lacks of them.
+    pub(super) fn take_request(&mut self, ledger: &Ledger) -> Option<Wanted> {
+        while !self.is_empty() {
+            let mut front = Self(self.0.drain(..self.0.len().min(REQUEST_RANGES_MAX)).collect());
+            front.update(ledger);
+            // A range may have split. The next turn has the rest.
+            front.0.truncate(REQUEST_RANGES_MAX);
+            if !front.is_empty() {
+                return Some(Wanted::Messages(front.0.into()));
+            }
+        }
+        None
     }
 
-    /// Removes what the node has got since, and what is older than a message that it has dropped.
+    /// Removes what the node has got since, what is too large, and what precedes a message that it has dropped.
     pub(super) fn update(&mut self, ledger: &Ledger) {
         self.0 = self.0.iter().flat_map(|ids| ledger.lacking(*ids)).collect();
-        ledger.history.iter().for_each(|history| self.strike(&history.dropped));
+        if let Some(history) = &ledger.history {
+            self.strike(&history.dropped);
+            self.strike(&history.oversize);
+        }
     }
 
     pub(super) fn strike(&mut self, struck: &IdSet) {
-        self.0 = self.0.iter().flat_map(|ids| struck.ids().missing_in(*ids)).collect();
+        if !struck.is_empty() {
+            self.0 = self.0.iter().flat_map(|ids| struck.ids().missing_in(*ids)).collect();
+        }
     }
 }
 

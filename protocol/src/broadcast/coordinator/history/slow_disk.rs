@@ -5,7 +5,7 @@
 //! amount to a [lag](crate::broadcast::flow_control) asks their senders to pause, and those without a history
 //! do. A disk that has failed holds nobody.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use crate::broadcast::Broadcast;
 use crate::broadcast::coordinator::Reachability;
@@ -19,7 +19,8 @@ use crate::time::Monotonic;
 /// Allocated while the disk lags.
 #[derive(Debug)]
 pub(super) struct Lag {
-    senders: BTreeSet<NodeId>,
+    /// The senders of the unsaved messages, each with the index of its latest.
+    senders: BTreeMap<NodeId, u64>,
     /// The index of the first message whose sender is not among those yet.
     scanned_to: u64,
     pub(super) renew_at: Monotonic,
@@ -36,24 +37,27 @@ impl Broadcast {
 
         exchange.lag.take_if(|_| unsaved.is_none());
         if let Some(Mark { first, .. }) = unsaved {
-            let new = Lag { senders: BTreeSet::new(), scanned_to: first, renew_at: fx.now };
+            let new = Lag { senders: BTreeMap::new(), scanned_to: first, renew_at: fx.now };
             exchange.lag.get_or_insert(new);
         }
     }
 
     /// Asks the senders of the unsaved messages to pause, if that is due.
     pub(super) fn tick_disk(&mut self, fx: &mut Effects, members: Option<&dyn Reachability>) {
+        let unsaved = self.unsaved().unwrap_or_default();
         let lag = self.exchange.as_mut().and_then(|exchange| exchange.lag.as_mut());
         let Some(lag) = lag.filter(|lag| lag.renew_at <= fx.now) else { return };
         lag.renew_at = fx.now + RENEWAL;
 
         let queue = &self.store.messages;
-        let new = queue.iter_from(Slot(lag.scanned_to.max(queue.first)));
-        lag.senders.extend(new.filter(|it| !it.is_own()).map(|record| record.id.origin.node));
+        let first = lag.scanned_to.max(queue.first);
+        let new = (first..).zip(queue.iter_from(Slot(first))).filter(|(_, it)| !it.is_own());
+        lag.senders.extend(new.map(|(index, record)| (record.id.origin.node, index)));
+        lag.senders.retain(|_, latest| *latest >= unsaved.first);
         lag.scanned_to = queue.end;
 
         let request = Extension::LongBackPressure(DISK_WAVE);
-        for &node in &lag.senders {
+        for &node in lag.senders.keys() {
             if self.links.to(node).is_some() {
                 fx.send_signal(node, &request);
             } else if let Some(address) = members.and_then(|members| members.address(node)) {

@@ -3,10 +3,15 @@
 use std::time::Duration;
 
 use super::conditions::Conditions;
+use crate::broadcast::history::History;
 use crate::broadcast::ledger::Ledger;
 use crate::broadcast::store::Store;
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
+use crate::time::Monotonic;
+
+/// The longest pause between two rounds for abandoned messages.
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct Sought {
@@ -18,13 +23,15 @@ pub(super) struct Sought {
     scanned_version: Option<u64>,
     /// Whether the history was empty at this start, and has yet to be filled.
     is_first_fill: bool,
+    /// When to ask for the abandoned ids again, and the pause before that.
+    retry: Option<(Monotonic, Duration)>,
 }
 
 /// What kind of ids are sought.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Need {
     Nothing,
-    /// Only those that precede a new history. They include all that the cluster has ever dropped.
+    /// Only those that the cluster had dropped before this history began.
     ClusterPast,
     Messages,
 }
@@ -108,22 +115,61 @@ impl Sought {
         self.noted.extend(sought.filter_map(|ids| unawaited(ledger, ids)));
     }
 
-    pub(super) fn abandon_noted(&mut self, fx: &Effects, store: &mut Store, offered: &IdSet) {
+    pub(super) fn abandon_noted(
+        &mut self,
+        fx: &Effects,
+        store: &mut Store,
+        offered: &IdSet,
+        conditions: &Conditions<'_>,
+    ) {
         let noted = std::mem::take(&mut self.noted);
         for ids in noted.ids().iter().flat_map(|ids| offered.ids().missing_in(ids)) {
+            // A full history may be too short for a sender that it has never had.
+            let is_lost = store.is_hole_in_history(ids)
+                || (!self.is_past(store, ids) && store.ledger.history_has_room(&fx.config.limits));
+            store
+                .ledger
+                .history
+                .iter_mut()
+                .filter(|_| is_lost)
+                .for_each(|it| it.lost.extend([ids]));
+
             self.ids.subtract(ids);
             store.ledger.abandon_dated(fx.now(), ids);
             store.revision += 1;
+            self.retry = Some((fx.now + conditions.gap_timeout, conditions.gap_timeout));
         }
     }
 
-    pub(super) fn need(&self, store: &Store) -> Need {
-        let has_hole = || self.ids.ids().iter().any(|ids| store.is_hole_in_history(ids));
-        match () {
-            () if self.ids.is_empty() => Need::Nothing,
-            () if self.is_first_fill && !has_hole() => Need::ClusterPast,
-            () => Need::Messages,
+    /// Returns whether it is time to ask for the abandoned ids again, because a member may have saved or fetched
+    /// them since. The pause doubles. After the longest, only those that were lost are worth it.
+    pub(super) fn take_retry(&mut self, now: Monotonic, history: &History) -> bool {
+        let Some((_, pause)) = self.retry.take_if(|(at, _)| *at <= now) else { return false };
+        if pause < RETRY_PAUSE_MAX || history.unobtainable() > 0 {
+            let pause = pause.saturating_mul(2).min(RETRY_PAUSE_MAX);
+            self.retry = Some((now + pause, pause));
         }
+        true
+    }
+
+    pub(super) fn retry_at(&self) -> Option<Monotonic> {
+        self.retry.map(|(at, _)| at)
+    }
+
+    pub(super) fn need(&self, store: &Store) -> Need {
+        match self.ids.ids().iter().all(|ids| self.is_past(store, ids)) {
+            true if self.ids.is_empty() => Need::Nothing,
+            true => Need::ClusterPast,
+            false => Need::Messages,
+        }
+    }
+
+    /// Whether these ids seem to precede the history. A new host seeks all that the cluster has ever dropped, and
+    /// does so again at each start. By then it has their dates.
+    fn is_past(&self, store: &Store, ids: IdRange) -> bool {
+        let date = store.ledger.history.as_ref().and_then(|history| history.dates.get(&ids.origin));
+        (self.is_first_fill || date.map(|date| date.last) >= ids.last())
+            && !store.is_hole_in_history(ids)
     }
 
     pub(super) fn on_filled(&mut self) {

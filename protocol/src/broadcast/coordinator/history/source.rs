@@ -85,6 +85,11 @@ impl Source {
         self.absence.is_some()
     }
 
+    /// Whether it has been absent for longer than an answer takes.
+    pub(super) fn is_silent(&self, now: Monotonic, conditions: &Conditions<'_>) -> bool {
+        self.absence.is_some_and(|it| now.since(it.noticed_at) >= conditions.answer_time())
+    }
+
     /// Whether a missing message, or the word that the history is whole, has to wait for it.
     pub(super) fn counts(&self, census: Census) -> bool {
         self.may_have_history

@@ -195,7 +195,7 @@ impl Sources {
 
     /// Returns the offers of the sources that count.
     pub(super) fn offered(&self, census: Census) -> IdSet {
-        self.counting(census).flat_map(|(_, it)| it.offer.ranges()).copied().collect()
+        self.counting(census).flat_map(|(_, it)| it.offer.ranges()).collect()
     }
 
     pub(super) fn have_answered(&self, census: Census) -> bool {
@@ -232,9 +232,14 @@ impl Sources {
             && self.members.values().all(|source| source.offer.is_empty())
     }
 
+    /// Returns the number of ranges in all offers.
+    pub(super) fn ranges(&self) -> usize {
+        self.members.values().map(|source| source.offer.ranges().len()).sum()
+    }
+
     /// Returns the offers of all sources.
     pub(super) fn all_offers(&self) -> IdSet {
-        self.members.values().flat_map(|source| source.offer.ranges()).copied().collect()
+        self.members.values().flat_map(|source| source.offer.ranges()).collect()
     }
 
     /// Returns the most older messages that one source has, and for which this history has no room.

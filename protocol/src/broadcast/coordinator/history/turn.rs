@@ -7,7 +7,9 @@ use std::time::Duration;
 use super::conditions::Conditions;
 use super::download::{Download, Tokens};
 use super::fetched::Fetched;
+use super::offer::Offer;
 use super::source::Source;
+use crate::broadcast::ledger::Ledger;
 use crate::datagram::history::Wanted;
 use crate::effects::Effects;
 use crate::ids::NodeId;
@@ -20,6 +22,7 @@ const LENGTH: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Turn {
     pub(super) download: Download,
+    unrequested: Offer,
     began: Monotonic,
     bytes: u64,
     last_page_at: Option<Monotonic>,
@@ -29,15 +32,24 @@ pub(super) struct Turn {
 }
 
 impl Turn {
+    /// Returns `None` if the node lacks nothing of the offer.
     pub(super) fn begin(
         fx: &mut Effects,
         tokens: &mut Tokens,
+        ledger: &Ledger,
         node: NodeId,
-        wanted: Wanted,
+        mut offer: Offer,
         conditions: &Conditions<'_>,
-    ) -> Self {
-        let download = Download::begin(fx, tokens, node, conditions.address(node), wanted);
-        Self { download, began: fx.now, bytes: 0, last_page_at: None, passed: IdSet::default() }
+    ) -> Option<Self> {
+        let wanted = offer.take_request(ledger)?;
+        Some(Self {
+            download: Download::begin(fx, tokens, node, conditions.address(node), wanted),
+            unrequested: offer,
+            began: fx.now,
+            bytes: 0,
+            last_page_at: None,
+            passed: IdSet::default(),
+        })
     }
 
     pub(super) fn source(&self) -> NodeId {
@@ -68,13 +80,22 @@ impl Turn {
         self.passed.extend(passed);
     }
 
-    /// Takes the ids that the source has gone past. `is_saved` says whether all taken pages are on disk.
-    pub(super) fn take_passed(&mut self, is_saved: bool) -> IdSet {
-        let mut passed = std::mem::take(&mut self.passed);
-        if is_saved && self.download.has_ended() {
-            passed.extend(self.requested().iter().copied());
+    /// Call this when all pages of a request are on disk. Makes the next request, if there is one.
+    pub(super) fn on_request_saved(
+        &mut self,
+        fx: &mut Effects,
+        tokens: &mut Tokens,
+        ledger: &Ledger,
+    ) {
+        self.passed.extend(self.requested().to_vec());
+        if let Some(wanted) = self.unrequested.take_request(ledger) {
+            self.download.restart(fx, tokens, wanted);
         }
-        passed
+    }
+
+    /// Takes the ids that the source has gone past.
+    pub(super) fn take_passed(&mut self) -> IdSet {
+        std::mem::take(&mut self.passed)
     }
 
     /// Whether it has lasted long enough. It is also over once the source has to send its catalogue, so that

@@ -10,7 +10,7 @@ use crate::time::Monotonic;
 
 #[derive(Debug, Default)]
 pub(super) struct WaitLog {
-    /// Since when ids have been sought, and the causes that have been reported for that.
+    /// Since when the node has been waiting, and the causes that have been reported for that.
     since: Option<Monotonic>,
     reported: Vec<HistoryWaitCause>,
     pub(super) report: Option<HistoryWait>,
@@ -25,7 +25,7 @@ impl WaitLog {
         census: Census,
         conditions: &Conditions<'_>,
     ) {
-        if sought.is_empty() {
+        if sought.is_empty() && sources.absent(census) == 0 {
             self.since = None;
             return self.reported.clear();
         }
@@ -35,8 +35,9 @@ impl WaitLog {
         }
 
         let (gone, others): (Vec<_>, Vec<_>) =
-            sources.awaited(census).partition(|(_, it)| it.is_absent() && !it.is_reachable());
+            sources.awaited(census).partition(|(_, it)| it.is_silent(census.now, conditions));
         let (cause, awaited) = match () {
+            () if sought.is_empty() && gone.is_empty() => return,
             () if !conditions.can_write => (HistoryWaitCause::Disk, others),
             () if !gone.is_empty() => (HistoryWaitCause::Absent, gone),
             () if !conditions.is_caught_up => (HistoryWaitCause::CatchingUp, others),
