@@ -560,6 +560,9 @@ impl Simulation {
             self.checker.ended(&self.members[index]);
         }
         self.members[index].end(life);
+        if self.members[index].history.is_some() {
+            self.observe_histories();
+        }
         self.feeds.remove(&index);
     }
 

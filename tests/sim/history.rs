@@ -185,12 +185,15 @@ fn replacing_full_hosts_in_turn_waits_for_none_that_has_left() {
     (1..=3).for_each(|node| simulation.start(node));
     simulation.run_for(secs(40)).unwrap();
     stream(&mut simulation, 1, 700);
+    // All members have lost the same messages.
+    (1..=3).for_each(|node| simulation.damage_history(node, 50));
 
     for old in 1..=3 {
         let new = old + 3;
         simulation.start(new);
-        let whole = simulation.run_until(secs(20), millis(100), |it| is_whole(it, new)).unwrap();
+        let whole = simulation.run_until(secs(4), millis(100), |it| is_whole(it, new)).unwrap();
         assert!(whole.is_some(), "node {new}");
+        simulation.run_for(secs(15)).unwrap();
         assert_eq!(gauge(&simulation, new, "history_unobtainable_messages"), 0);
         assert!(gauge(&simulation, new, "history_messages") > 350);
 

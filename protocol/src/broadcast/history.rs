@@ -62,7 +62,7 @@ pub(crate) struct History {
     /// The store's revision when the last write began.
     pub(crate) packed_revision: u64,
     pub(crate) abandoned: IdSet,
-    /// The ids that were abandoned although they belong in this history.
+    /// The missing ids that belong in this history, and that nobody may be left to supply.
     pub(crate) lost: IdSet,
     /// The ids whose messages exceed this node's limit.
     pub(crate) oversize: IdSet,

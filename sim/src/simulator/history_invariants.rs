@@ -68,15 +68,18 @@ impl Simulation {
         self.alive().find_map(|member| {
             let (node, history) = member.node.as_ref().zip(member.history.as_ref())?;
             let is_whole = node.statistics().get("is_history_whole") == Some(1);
-            let others = self.alive().filter_map(|other| other.history.as_ref());
-            let longest = others.map(|other| other.bytes()).max().unwrap_or(0);
+            let others = Vec::from_iter(self.alive().filter_map(|other| other.history.as_ref()));
+            let longest = others.iter().map(|other| other.bytes()).max().unwrap_or(0);
 
             // Histories differ by a segment at each end, and by what they have twice.
             let is_full = history.is_disk_short() && history.bytes() >= history.limit() * 4 / 5;
             if is_whole && is_full && longest > history.limit() * 3 / 2 {
                 return Some(format!("the disk of node {} is too small to be whole", member.id));
             }
-            if !is_whole && !(is_full && longest > history.limit()) {
+            let has_dropped = |id| history.dropped.contains(id) && !history.since.contains_key(id);
+            let is_shorter = longest > history.limit()
+                || others.iter().any(|other| other.since.keys().any(has_dropped));
+            if !is_whole && !(is_full && is_shorter) {
                 return Some(format!("the history of node {} is not whole", member.id));
             }
 

@@ -6,7 +6,7 @@
 //! 3. Sought ids that nobody offers are *noted*. The peers get time to save, and are asked once more. **A noted id
 //!    is abandoned when every source that counts has answered, and none offers it.** An offer undoes that,
 //!    so further rounds follow at growing intervals.
-//! 4. **The history is whole when all have answered, no offer remains and nothing is sought,** unless its disk
+//! 4. **The history is whole when all have answered, and no offer remains,** unless its disk
 //!    keeps it shorter than that of a member.
 //!
 //! None of this is saved, so each start finds it out anew.
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::conditions::Conditions;
 use super::fetched::Fetched;
-use super::sought::Sought;
+use super::sought::{Need, Sought};
 use super::source::Census;
 use super::sources::Sources;
 use super::turn::Turn;
@@ -192,7 +192,7 @@ impl Fetch {
         store: &mut Store,
         conditions: &Conditions<'_>,
     ) {
-        self.sources.update(fx, &store.ledger, conditions);
+        self.sources.update(fx, &mut store.ledger, conditions);
         let may_ask = self.update_phase(fx.now, conditions);
         let is_retry =
             store.ledger.history.as_ref().is_some_and(|it| self.sought.take_retry(fx.now, it));
@@ -330,13 +330,20 @@ impl Fetch {
         let excluded_messages = if is_full { self.sources.excluded() } else { 0 };
         let is_disk_short = store.ledger.history.as_ref().is_some_and(|it| it.size.is_disk_short());
 
+        // What all have dropped need not wait for its gap, which memory gives up only after a timeout.
+        let is_settled = match census.need {
+            Need::Nothing => true,
+            Need::ClusterPast => self.sources.are_current(census),
+            Need::Messages => false,
+        };
+
         let mut missing = self.sources.all_offers();
-        missing.extend(self.sought.ids().ids().iter());
+        missing.extend(self.sought.ids().ids().iter().filter(|_| !is_settled));
         let missing = missing.ids().iter().flat_map(|ids| store.ledger.lacking(ids));
 
         Progress {
             is_whole: self.phase == Phase::CaughtUp
-                && self.sought.ids().is_empty()
+                && is_settled
                 && self.sources.are_exhausted(census, is_full)
                 && !(is_disk_short && excluded_messages > 0),
             missing_messages: missing.collect::<IdSet>().count(),

@@ -124,15 +124,9 @@ impl Sought {
     ) {
         let noted = std::mem::take(&mut self.noted);
         for ids in noted.ids().iter().flat_map(|ids| offered.ids().missing_in(ids)) {
-            // A full history may be too short for a sender that it has never had.
-            let is_lost = store.is_hole_in_history(ids)
-                || (!self.is_past(store, ids) && store.ledger.history_has_room(&fx.config.limits));
-            store
-                .ledger
-                .history
-                .iter_mut()
-                .filter(|_| is_lost)
-                .for_each(|it| it.lost.extend([ids]));
+            if self.is_loss(fx, store, ids) {
+                store.ledger.history.iter_mut().for_each(|history| history.lost.extend([ids]));
+            }
 
             self.ids.subtract(ids);
             store.ledger.abandon_dated(fx.now(), ids);
@@ -168,8 +162,14 @@ impl Sought {
     /// does so again at each start. By then it has their dates.
     fn is_past(&self, store: &Store, ids: IdRange) -> bool {
         let date = store.ledger.history.as_ref().and_then(|history| history.dates.get(&ids.origin));
-        (self.is_first_fill || date.map(|date| date.last) >= ids.last())
-            && !store.is_hole_in_history(ids)
+        self.is_first_fill || date.map(|date| date.last) >= ids.last()
+    }
+
+    /// Whether ids that nobody offers belong in the history. What the members have dropped has a ragged edge, so
+    /// a hole shows nothing during the first fill. A full history may be too short for a sender that it lacks.
+    fn is_loss(&self, fx: &Effects, store: &Store, ids: IdRange) -> bool {
+        let is_new = !self.is_past(store, ids) && store.ledger.history_has_room(&fx.config.limits);
+        is_new || (!self.is_first_fill && store.is_hole_in_history(ids))
     }
 
     pub(super) fn on_filled(&mut self) {

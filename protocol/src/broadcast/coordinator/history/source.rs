@@ -9,6 +9,7 @@ use super::conditions::Conditions;
 use super::offer::{Compared, Comparison, Offer};
 use super::sought::Need;
 use crate::broadcast::coordinator::Presence;
+use crate::ids::set::IdSet;
 use crate::time::Monotonic;
 
 /// The probes to an absent member slow down from the first interval to the second.
@@ -113,11 +114,13 @@ impl Source {
         Some(self.absence?.counts_until)
     }
 
-    /// Follows the member's presence, and returns whether it is still worth remembering.
+    /// Follows the member's presence, and returns whether it is still worth remembering. If it is given up, its
+    /// offer moves to `lost`.
     pub(super) fn update(
         &mut self,
         now: Monotonic,
         presence: Presence,
+        lost: &mut IdSet,
         conditions: &Conditions<'_>,
     ) -> bool {
         let was_reachable = self.is_reachable();
@@ -133,7 +136,8 @@ impl Source {
         }
 
         let is_given_up = self.counts_until().is_some_and(|until| until <= now);
-        if is_given_up {
+        if is_given_up || presence == Presence::Ended {
+            lost.extend(self.offer.ranges());
             (self.offer, self.listed_at, self.excluded) = Default::default();
         }
         match presence {

@@ -45,9 +45,16 @@ impl Sources {
     }
 
     /// Follows the membership, and removes from the offers what is no longer lacking.
-    pub(super) fn update(&mut self, fx: &Effects, ledger: &Ledger, conditions: &Conditions<'_>) {
-        self.members
-            .retain(|node, source| source.update(fx.now, conditions.presence(*node), conditions));
+    pub(super) fn update(
+        &mut self,
+        fx: &Effects,
+        ledger: &mut Ledger,
+        conditions: &Conditions<'_>,
+    ) {
+        let Some(history) = &mut ledger.history else { return };
+        self.members.retain(|node, source| {
+            source.update(fx.now, conditions.presence(*node), &mut history.lost, conditions)
+        });
         if fx.config.spreading.repair {
             self.add_new(fx, conditions);
         }
@@ -220,6 +227,12 @@ impl Sources {
                 || !source.offer.is_empty()
                 || (source.counts(census) && !source.has_answered())
         })
+    }
+
+    /// Whether all sources that count have answered in the latest round.
+    pub(super) fn are_current(&self, census: Census) -> bool {
+        self.counting(census)
+            .all(|(_, it)| !it.is_stale && !it.is_absent() && it.comparison.is_none())
     }
 
     /// Whether all sources that count are compared, and nothing is on offer. If the history is full, their
