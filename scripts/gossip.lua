@@ -642,6 +642,7 @@ local queries = {
   [4] = "transport",
   [5] = "a payload's length",
   [10] = "catching up",
+  [11] = "a message in the history",
 }
 
 -- The outcomes of a query, by number.

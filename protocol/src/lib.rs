@@ -174,7 +174,7 @@ mod aggregation;
 #[doc(hidden)]
 pub mod history {
     pub use crate::broadcast::history::{
-        Block, HistorySize, LoadError, Run, Runs, Segments, pack, unpack,
+        Block, HistorySize, LoadError, Lookup, Run, Runs, Segments, pack, unpack,
     };
     pub use crate::broadcast::{Fetched, PageJob};
     pub use crate::report::HistoryWait;

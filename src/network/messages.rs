@@ -1,7 +1,7 @@
 //! Reads stored messages from one node, without transferring large payloads.
 
 use gossip_node::control::Excerpt;
-use gossip_node::control::{Request, Response};
+use gossip_node::control::{Request, Response, client};
 use gossip_protocol::{Holding, MessageId, MessageInfo, MessageQuery};
 
 use super::Client;
@@ -21,6 +21,10 @@ pub(crate) struct Lookup {
     pub(crate) holding: Holding,
     /// The length of the whole payload, if the message is retained.
     pub(crate) payload_bytes: Option<u64>,
+    /// The message, if it has left memory and the history has it.
+    pub(crate) saved: Option<Retained>,
+    /// Whether the message has left memory, and the node is too old to look in its history.
+    pub(crate) is_history_unknown: bool,
     /// The messages of other incarnations that an unknown id may abbreviate.
     pub(crate) candidates: Vec<MessageId>,
 }
@@ -52,5 +56,21 @@ pub(crate) fn look_up(client: &mut Client, id: MessageId) -> Reply<Lookup> {
         let Response::Ids(ids) = client.ask(&request)? else { return Ok(None) };
         candidates = ids;
     }
-    Ok(Some(Lookup { holding, payload_bytes: payload_bytes.first().copied(), candidates }))
+
+    let (saved, is_history_unknown) = match (holding == Holding::Gone).then(|| saved(client, id)) {
+        Some(Err(client::Error::Outdated(_))) => (None, true),
+        saved => (saved.transpose()?.flatten(), false),
+    };
+    let payload_bytes = payload_bytes.first().copied();
+    Ok(Some(Lookup { holding, payload_bytes, saved, is_history_unknown, candidates }))
+}
+
+fn saved(client: &mut Client, id: MessageId) -> Result<Option<Retained>, client::Error> {
+    let Some(Excerpt {
+        response: Response::Message(Holding::Held(info, _)), payload_bytes, ..
+    }) = client.saved_message(id)?
+    else {
+        return Ok(None);
+    };
+    Ok(payload_bytes.first().map(|&payload_bytes| Retained { info: *info, payload_bytes }))
 }

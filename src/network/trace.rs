@@ -1,6 +1,6 @@
 //! Reconstructs how messages spread by querying every node of a network.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use gossip_protocol::{
@@ -46,6 +46,9 @@ pub(crate) enum TraceError {
     /// No node stores the message any more; `nodes` nodes have evicted it.
     #[error("message {id} is no longer stored on any node")]
     Evicted { id: MessageId, nodes: usize },
+    /// No node has the message in memory, but `nodes` nodes have it on disk.
+    #[error("the paths of message {id} are gone")]
+    OnlyInHistory { id: MessageId, nodes: usize },
     /// None of the `responded` nodes has seen the message.
     #[error("there is no message {id}")]
     Unknown { id: MessageId, responded: usize, origin_is_up: bool },
@@ -69,12 +72,24 @@ pub(crate) struct Gathered {
     pub(crate) payload_bytes: Option<u64>,
     pub(crate) clocks: Clocks,
     pub(crate) cluster: Cluster,
+    /// How many nodes have the message only on disk.
+    saved_count: usize,
+}
+
+impl Gathered {
+    /// Fails if no node has the message in memory, because the trace then has only its coverage.
+    fn with_paths(self) -> Result<Self, TraceError> {
+        if self.trace.nodes.iter().all(|node| node.receipt.is_none()) {
+            return Err(TraceError::OnlyInHistory { id: self.trace.id, nodes: self.saved_count });
+        }
+        Ok(self)
+    }
 }
 
 /// Traces the messages with these ids in a network that is not a cluster. See [`select`].
 pub(crate) fn gather(record: &Record, ids: &[MessageId]) -> Result<Vec<Trace>, TraceError> {
     let tracer = Tracer { record, local: Cluster::default(), timeout: SURVEY_TIMEOUT };
-    Ok(tracer.trace(ids)?.into_iter().map(|gathered| gathered.trace).collect())
+    tracer.trace(ids)?.into_iter().map(|gathered| Ok(gathered.with_paths()?.trace)).collect()
 }
 
 /// Traces the newest message; `None` if no local node stores any.
@@ -86,8 +101,25 @@ pub(crate) fn last(record: &Record, timeout: Duration) -> Result<Option<Gathered
 /// Traces the selected messages in the given order, skipping duplicates. `timeout` is how long a
 /// remote member may stay silent.
 ///
-/// Fails if no local node responds, or if any of the messages is stored on no node.
+/// Fails if no local node responds, or if any of the messages is in no node's memory.
 pub(crate) fn select(
+    record: &Record,
+    selectors: &[Selector],
+    timeout: Duration,
+) -> Result<Vec<Gathered>, TraceError> {
+    survey(record, selectors, timeout)?.into_iter().map(Gathered::with_paths).collect()
+}
+
+/// Like [`select`], for the coverage of one message, which may be only on disk.
+pub(crate) fn reach(
+    record: &Record,
+    selector: Selector,
+    timeout: Duration,
+) -> Result<Gathered, TraceError> {
+    Ok(survey(record, &[selector], timeout)?.remove(0))
+}
+
+fn survey(
     record: &Record,
     selectors: &[Selector],
     timeout: Duration,
@@ -136,7 +168,13 @@ impl Tracer<'_> {
         let faults = faults(self.record);
         let traces = ids.into_iter().zip(clusters).enumerate().map(|(index, (id, cluster))| {
             let length = reports.iter().find_map(|report| report.lookups[index].payload_bytes);
-            self.assemble(id, length, observations(&nodes, index, &cluster), cluster, &faults)
+            let mut saved = self.saved_remotely(id, &cluster);
+            saved.extend(nodes.iter().filter_map(|node| {
+                let message = node.answer.as_ref()?.lookups[index].saved.as_ref()?;
+                Some((node.record.node, message.info.sent_at))
+            }));
+            let said = observations(&nodes, index, &cluster);
+            self.assemble(id, length, said, &saved, cluster, &faults)
         });
         traces.collect()
     }
@@ -184,6 +222,24 @@ impl Tracer<'_> {
         Ok((id, Some(cluster)))
     }
 
+    /// The remote members that have a message only on disk, each with about its send time.
+    fn saved_remotely(&self, id: MessageId, cluster: &Cluster) -> BTreeMap<NodeId, Wall> {
+        let has_evicted = |member: &Member| holding(member) == Some(&Holding::Gone);
+        if !cluster.remote().any(has_evicted) {
+            return BTreeMap::new();
+        }
+
+        let saved = |member: &Member| match member.result()? {
+            QueryResult::InHistory(sent_at)
+                if cluster.get(member.node).is_some_and(has_evicted) =>
+            {
+                Some((member.node, (*sent_at)?))
+            }
+            _ => None,
+        };
+        self.survey(Query::InHistory(id)).remote().filter_map(saved).collect()
+    }
+
     /// The length of a payload that only remote members hold, given the start that one sent.
     fn remote_length(&self, id: MessageId, start: &[u8]) -> Option<u64> {
         if start.len() < Query::PAYLOAD_BYTES_MAX {
@@ -201,6 +257,7 @@ impl Tracer<'_> {
         id: MessageId,
         local_length: Option<u64>,
         mut nodes: Vec<Said>,
+        saved: &BTreeMap<NodeId, Wall>,
         cluster: Cluster,
         faults: &Faults,
     ) -> Result<Gathered, TraceError> {
@@ -216,8 +273,9 @@ impl Tracer<'_> {
             Some(Holding::Held(info, _)) => Some((info.payload.clone(), info.copy_bytes_min())),
             _ => None,
         });
-        let trace = Trace::of(&record.name, id, nodes, faults);
-        let (mut trace, (payload, copy_bytes)) = trace.zip(first).ok_or(missing)?;
+        let (payload, copy_bytes) = first.unwrap_or_default();
+        let mut trace =
+            Trace::with_histories(&record.name, id, nodes, faults, saved).ok_or(missing)?;
 
         let payload_bytes = local_length.or_else(|| self.remote_length(id, &payload));
         let omitted = payload_bytes.unwrap_or(0).saturating_sub(payload.len() as u64);
@@ -231,7 +289,7 @@ impl Tracer<'_> {
             Some(_) => trace.spread_by(None),
             None => with_strategy(record, trace),
         };
-        Ok(Gathered { trace, payload, payload_bytes, clocks, cluster })
+        Ok(Gathered { trace, payload, payload_bytes, clocks, cluster, saved_count: saved.len() })
     }
 }
 

@@ -116,6 +116,12 @@ impl Client {
         }
     }
 
+    /// Returns a message from the node's history, as [`Request::Message`] does from memory.
+    pub fn saved_message(&mut self, id: MessageId) -> Result<Option<Excerpt>, Error> {
+        self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        self.ask_named(names::SAVED_MESSAGE, &Some(id))
+    }
+
     /// Returns the node's gaps and the state of its storage.
     pub fn delivery_status(&mut self) -> Result<DeliveryStatus, Error> {
         match self.exchange(&Call::Delivery)? {

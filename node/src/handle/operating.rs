@@ -5,8 +5,8 @@ use std::time::Duration;
 use crossbeam_channel::after;
 use gossip_protocol::members::{self, Changes, Cursor, Tags};
 use gossip_protocol::{
-    Confirmed, FaultRule, MessageId, Node, NodeId, Now, Query, StartAt, StrategyChoice, Survey,
-    Topic,
+    Confirmed, FaultRule, MessageId, MessageInfo, Node, NodeId, Now, Query, StartAt,
+    StrategyChoice, Survey, Topic,
 };
 
 use super::Handle;
@@ -95,6 +95,15 @@ impl Handle {
     ) -> Result<StoreReader, Error> {
         let queue = &self.shared.queue;
         Ok(queue.block(|caller| StoreReader::new(caller, queue, topic, start, since))?)
+    }
+
+    /// Reads a message from the history, on this thread.
+    pub(crate) fn saved_message(&self, id: MessageId) -> Result<Option<MessageInfo>, Error> {
+        let find = move |runtime: &mut Runtime| {
+            runtime.node.find_in_history(id).zip(runtime.readers.history.clone())
+        };
+        let Some((lookup, history)) = self.shared.queue.call(find)? else { return Ok(None) };
+        lookup.read(&*history).map_err(|_| Error::Busy)
     }
 
     /// Returns how many of the request's messages are confirmed, after a short wait for the first.

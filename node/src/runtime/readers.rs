@@ -493,7 +493,7 @@ pub(crate) struct Readers {
     /// The lent subscriptions, whose readers are waiting for a batch.
     loans: Vec<Loan>,
     pub(crate) spool: spool::Options,
-    pub(super) history: Option<History>,
+    pub(crate) history: Option<History>,
     followers: Vec<Weak<Signals>>,
     /// When their lag is next reported to the node.
     report_at: Monotonic,

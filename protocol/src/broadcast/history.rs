@@ -22,12 +22,14 @@ use crate::ids::{MessageId, Origin};
 use crate::time::Wall;
 
 mod block;
+mod lookup;
 mod replay;
 mod runs;
 mod saved;
 mod size;
 
 pub use block::{Block, pack, unpack};
+pub use lookup::Lookup;
 pub(crate) use replay::{Cause, Lead, Loss, Replay, Sink, Taken};
 pub use replay::{LoadError, Segments};
 pub use runs::{Run, Runs};
@@ -158,7 +160,7 @@ impl History {
         Some(Lead::new(ids, run.place, run.first_stamp, then))
     }
 
-    fn run_with(&self, id: MessageId) -> Option<&Run> {
+    pub(crate) fn run_with(&self, id: MessageId) -> Option<&Run> {
         self.on_disk.ids().contains(id).then(|| self.runs.with(id)).flatten()
     }
 

@@ -125,6 +125,7 @@ impl Node {
             Query::Statistics => QueryResult::Statistics(self.statistics()),
             Query::PeerNames => QueryResult::PeerNames(self.membership.peer_names()),
             Query::CatchUp => QueryResult::CatchUp(self.catch_up_wait()),
+            Query::InHistory(id) => QueryResult::InHistory(self.date_in_history(id)),
             Query::Numbered { node, sequence } => {
                 QueryResult::Numbered(self.numbered(node, sequence))
             }

@@ -7,7 +7,7 @@
 //! [that end](Node::on_write_ended).
 
 use super::Node;
-use crate::broadcast::history::{HistorySize, Run};
+use crate::broadcast::history::{HistorySize, Lookup, Run};
 use crate::broadcast::store::Usage;
 use crate::broadcast::{Fetched, PageJob};
 use crate::ids::MessageId;
@@ -105,6 +105,20 @@ impl Node {
     #[must_use]
     pub fn has_in_history(&self, id: MessageId) -> bool {
         self.broadcast.store.ledger.history.as_ref().is_some_and(|it| it.on_disk.ids().contains(id))
+    }
+
+    /// Returns where the history has this message.
+    #[must_use]
+    pub fn find_in_history(&self, id: MessageId) -> Option<Lookup> {
+        let segment = self.broadcast.store.ledger.history.as_ref()?.run_with(id)?.place;
+        let expiry = self.broadcast.retention_age().map_or(Wall(0), |age| self.fx.wall - age);
+        Some(Lookup { id, node: self.fx.config.node, segment, expiry })
+    }
+
+    /// Returns about when a message was sent, if the history has it and it has not expired.
+    pub(super) fn date_in_history(&self, id: MessageId) -> Option<Wall> {
+        let expiry = self.find_in_history(id)?.expiry;
+        self.broadcast.store.ledger.history.as_ref()?.estimate_birth(id).filter(|it| *it >= expiry)
     }
 
     /// Returns how many messages a subscription has yet to pass after its last read, on any topic, and

@@ -11,6 +11,7 @@ use super::statistics::Statistics;
 use super::transport::TransportStatus;
 use super::{Holding, PeerInfo, Status};
 use crate::ids::{Incarnation, MessageId, NodeId};
+use crate::time::Wall;
 
 // Nodes of different releases exchange `Query`, `QueryResult` and `MemberInfo`, so their encoding
 // must stay compatible. Add variants only at the end of the enums. An answer is encoded as
@@ -54,6 +55,8 @@ pub enum Query {
     PeerNames,
     /// What a member that has not caught up is waiting for.
     CatchUp,
+    /// Whether the history on disk has a message.
+    InHistory(MessageId),
 }
 
 impl Query {
@@ -88,6 +91,8 @@ pub enum QueryResult {
     PeerNames(Vec<(NodeId, String)>),
     /// For [`Query::CatchUp`]: a phrase for people, or `None` if the member has caught up.
     CatchUp(Option<String>),
+    /// For [`Query::InHistory`]: about when the message was sent, or `None` if it is not there.
+    InHistory(Option<Wall>),
 }
 
 /// A node's description of itself.

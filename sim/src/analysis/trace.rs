@@ -123,24 +123,33 @@ impl Trace {
     ///
     /// `faults` describes the active faults and their history.
     #[must_use]
-    pub fn of(
+    pub fn of(network: &str, id: MessageId, replies: Vec<Said>, faults: &Faults) -> Option<Self> {
+        Self::with_histories(network, id, replies, faults, &BTreeMap::new())
+    }
+
+    /// Like [`Trace::of`], where the nodes in `saved` have the message only on disk, and say when it
+    /// was sent. They count as reached. Without a holder, only the coverage has a meaning.
+    #[must_use]
+    pub fn with_histories(
         network: &str,
         id: MessageId,
         mut replies: Vec<Said>,
         faults: &Faults,
+        saved: &BTreeMap<NodeId, Wall>,
     ) -> Option<Self> {
         replies.sort_by_key(|reply| reply.node);
-        let message = replies.iter().find_map(held_message)?;
-        let text = message.text().into_owned();
-        let sent_at = message.sent_at;
-        let relays = message.relays;
+        let message = replies.iter().find_map(held_message);
+        let sent_at = message.map(|it| it.sent_at).or_else(|| saved.values().min().copied())?;
+        let text = message.map(|it| it.text().into_owned()).unwrap_or_default();
+        let relays = message.map_or(0, |it| it.relays);
+        let copy_bytes_min = message.map_or(0, MessageInfo::copy_bytes_min);
 
         let overlay = Overlay::of(&replies, &[], faults);
         let origin = id.origin.node;
         let distances = overlay.distances(&[origin]);
         let holders: Vec<NodeId> = replies
             .iter()
-            .filter(|reply| held_message(reply).is_some())
+            .filter(|reply| held_message(reply).is_some() || saved.contains_key(&reply.node))
             .map(|reply| reply.node)
             .collect();
         let holder_distances = overlay.distances(&holders);
@@ -178,11 +187,13 @@ impl Trace {
         for (node, reply) in nodes.iter_mut().zip(&replies) {
             let never_seen = reply.holding == Some(Holding::Unknown);
             node.infer_delivery(passed_on.remove(&node.node), never_seen);
+            if saved.contains_key(&node.node) {
+                node.has = Has::Yes;
+            }
         }
 
         let paths: Vec<&Path> = paths().map(|kept| &kept.path).collect();
-        let figures =
-            metrics::compute(id, relays, message.copy_bytes_min(), &nodes, &paths, &overlay);
+        let figures = metrics::compute(id, relays, copy_bytes_min, &nodes, &paths, &overlay);
 
         // Links to nodes that were not observed are omitted.
         let is_observed =

@@ -31,7 +31,8 @@ Examples:
   gossip get-messages 24 -p -pp -ttt --last 10
   gossip get-messages 3 --id 8.1 --output a.png
 
-Lists the messages that the node stores, each with the paths over which its copies arrived. To
+Lists the messages that the node has in memory, each with the paths over which its copies arrived.
+--id also finds a message in the node's history, which keeps only the path of the first copy. To
 consume messages in a program, use `gossip follow-messages`.
 
 A binary message is listed by its size, and a text above 64 KiB by its size and its first 100
@@ -160,7 +161,12 @@ fn find(record: &Record, node: NodeId, id: MessageId) -> Result<Retained, Error>
                 format!("`gossip wait-message {id}` waits until it has reached every node"),
             )),
         },
-        _ => Err(evicted(node, id)),
+        _ if found.is_history_unknown => Err(Error::failed(
+            format!("node {node} no longer has message {id} in memory"),
+            "it runs an older version, which cannot look for an id in its history",
+            "upgrade the node, or replay its history with `gossip follow-messages --from TIME`",
+        )),
+        _ => found.saved.ok_or_else(|| evicted(node, id)),
     }
 }
 

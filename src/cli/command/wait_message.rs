@@ -19,6 +19,7 @@ Examples:
 
 Exits with 0 as soon as the message reaches the coverage. On timeout, exits with 1 and reports
 which nodes lack the message and why. A node that cannot be queried counts as lacking it.
+A node that has the message only in its history on disk counts as having it.
 
 In a cluster, the nodes on all hosts count. A dead member counts as lacking the message. The
 command does not succeed while the cluster may have members that it cannot see. That is so if a
@@ -46,7 +47,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     let gathered = timeout::retry(args.timeout, || {
         let record = state.load(&global.network)?;
         // Resolve `last` once, so that later messages do not change the target.
-        let gathered = trace::select(&record, &[id], survey_timeout)?.remove(0);
+        let gathered = trace::reach(&record, id, survey_timeout)?;
         id = Selector::Id(gathered.trace.id);
         check_coverage(&gathered, args.coverage).map(|()| gathered)
     })?;

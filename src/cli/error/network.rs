@@ -73,6 +73,16 @@ impl From<TraceError> for Error {
                 "start the network with a higher `--limit messages-max=…` or `retained-bytes-max`"
                     .into(),
             ),
+            TraceError::OnlyInHistory { id, nodes } => (
+                format!(
+                    "it has left memory, and is in the history of {}",
+                    count(nodes as u64, "node")
+                ),
+                format!(
+                    "`gossip get-messages NODE --id {id}` shows it, and `gossip wait-message {id}` \
+                     checks its coverage"
+                ),
+            ),
             TraceError::Unknown { id, responded, origin_is_up } => (
                 format!("{} responded, and none has seen it", count(responded as u64, "node")),
                 if origin_is_up {

@@ -212,7 +212,7 @@ fn lacking(trace: &Trace) -> String {
         (Has::No, false, "not received"),
         (Has::No, true, "left before receiving it (not counted)"),
         (Has::Unknown, false, "delivery unknown"),
-        (Has::Yes, false, "relayed it, but did not report"),
+        (Has::Yes, false, "received it, but did not report"),
     ] {
         // All nodes with the same reason are in the same state.
         let own = lacking
@@ -365,7 +365,7 @@ pub(crate) mod tests {
         said[7] = Said { state: NodeState::Down, holding: None, ..up(8, &[]) };
         let shown = text(&[trace(said)], &view(80));
         assert!(shown.contains("delivery unknown: 1 node\n  evicted"), "{shown}");
-        assert!(shown.contains("relayed it, but did not report: 3 nodes\n  evicted"), "{shown}");
+        assert!(shown.contains("received it, but did not report: 3 nodes\n  evicted"), "{shown}");
         assert!(shown.contains(": 3-4\n  down: 8\n"), "{shown}");
         assert!(shown.contains("copies and bytes are incomplete"), "{shown}");
     }

@@ -77,6 +77,25 @@ fn replays_from_a_time_and_reports_what_the_limit_has_dropped() {
 }
 
 #[test]
+fn a_message_that_is_only_on_disk_is_found_by_its_id() {
+    let (lab, other_host) = (lab(), lab());
+    fs::copy(lab.directory().join("my.key"), other_host.directory().join("my.key")).unwrap();
+    let options = format!("--data-dir data --timing discovery-time=100ms {SMALL}");
+    let _first = start(&lab, 1, &format!("1 {options}"));
+    let _second = start(&other_host, 1, &format!("2 --join {} {options}", addr(&lab, 1)));
+    let id = lab.ok("send-message 1 order --replicas 1 --timeout 60s");
+    let id = id.trim();
+    lab.send_many(1, 300);
+    other_host.ok("follow-messages 2 --from 1h --count 301 --timeout 60s");
+
+    let is_evicted = || lab.run(&format!("trace-message {id}")).stderr.contains("history of 2");
+    wait_for("both nodes to have it only on disk", is_evicted);
+    assert_eq!(texts(&other_host, &format!("2 --id {id}")), ["order"]);
+    assert_eq!(lab.ok(&format!("get-messages 1 --id {id} --output -")), "order");
+    assert!(lab.ok(&format!("wait-message {id} --timeout 60s")).contains("2 of 2"));
+}
+
+#[test]
 fn a_limit_needs_a_unit_unless_it_is_zero() {
     let lab = lab();
     let line = command_line(&lab, 1, "1 --data-dir data");

@@ -239,6 +239,13 @@ fn decodes_peer_names() {
 }
 
 #[test]
+fn decodes_the_date_of_a_message_in_the_history() {
+    let answer = [member_info(), hex("0b 01 05")].concat();
+    let result = decoded(Query::InHistory(MessageId::new(8, 1, 1)), "0b 08 01 01", &answer).result;
+    assert_eq!(result, QueryResult::InHistory(Some(Wall(5))));
+}
+
+#[test]
 fn decodes_what_a_member_waits_for() {
     let answer = [member_info(), hex("0a 01 02 68 35")].concat();
     assert_eq!(

@@ -255,6 +255,13 @@ impl Session<'_> {
             }
 
             names::HIGHEST_STAMP => Fields::of(&node.inspect(Node::highest_stamp)?),
+            names::SAVED_MESSAGE => {
+                let id = arguments::<Option<_>>(fields)?.ok_or(Exit::Close)?;
+                let _permit = self.port.downloads.take(PERMIT_TIMEOUT).ok_or(Reply::Busy)?;
+                let held = |message| Holding::Held(Box::new(message), Default::default());
+                let holding = node.saved_message(id)?.map(held);
+                Fields::of(&holding.map(|holding| Excerpt::of(Response::Message(holding))))
+            }
             names::FOLLOW_OPTIONS => {
                 self.follow_options = arguments(fields)?;
                 let has_history = node.inspect(Node::has_history)?;
@@ -330,12 +337,15 @@ impl Session<'_> {
     /// Writes a whole payload, while holding a permit for it.
     fn download(&mut self, id: MessageId) -> Result<(), Exit> {
         let _permit = self.port.downloads.take(PERMIT_TIMEOUT).ok_or(Reply::Wait)?;
-        let payload = match self.port.node.inspect(move |node| node.holding(id)) {
-            Ok(Holding::Held(message, _)) => message.payload,
-            Ok(_) => return Err(Reply::NotRetained.into()),
-            Err(Error::Busy) => return Err(Reply::Wait.into()),
-            Err(error) => return Err(error.into()),
-        };
+        let node = &self.port.node;
+        let stored = node.inspect(move |node| node.message(id));
+        let payload =
+            match stored.transpose().or_else(|| node.saved_message(id).transpose()).transpose() {
+                Ok(Some(message)) => message.payload,
+                Ok(None) => return Err(Reply::NotRetained.into()),
+                Err(Error::Busy) => return Err(Reply::Wait.into()),
+                Err(error) => return Err(error.into()),
+            };
 
         self.write(Reply::Payload { bytes: payload.len() as u64 })?;
         Ok(self.stream.write_all(&payload)?)

@@ -19,6 +19,8 @@ pub(crate) const UNIX_SOCKET: &str = "unix-socket";
 
 /// Returns the highest stamp of the stored messages.
 pub(crate) const HIGHEST_STAMP: &str = "highest-stamp";
+/// Takes an id, and returns an [`Excerpt`](super::Excerpt) of that message if the history has it.
+pub(crate) const SAVED_MESSAGE: &str = "saved-message";
 /// Sets the [options](super::FollowOptions) of the subscription that this connection will begin, and
 /// returns a [`FollowSupport`](super::FollowSupport).
 pub(crate) const FOLLOW_OPTIONS: &str = "follow-options";
