@@ -60,6 +60,9 @@ pub enum Error {
         /// The replicas that were asked for.
         wanted: usize,
     },
+    /// A reader cannot have this end, for the given reason.
+    #[error("{0}")]
+    InvalidEnd(&'static str),
     /// The client of a server hung up while its send waited.
     #[doc(hidden)]
     #[error("the client has hung up")]

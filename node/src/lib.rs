@@ -216,12 +216,14 @@ pub use framed_batch::{FramedBatch, ItemView};
 /// The sans-IO core, with the types of all further options and reports.
 pub use gossip_protocol as protocol;
 pub use gossip_protocol::{
-    Batch, Connectivity, Cursor, Encryption, Gap, Item, Key, Keys, Limits, Message, MessageId,
-    NodeId, Refused, RetainError, Stamp, StartAt, members, strategy,
+    Batch, Connectivity, Cursor, Encryption, EndAt, Gap, Item, Key, Keys, Limits, Message,
+    MessageId, NodeId, Refused, RetainError, Stamp, StartAt, members, strategy,
 };
 pub use handle::Handle;
 #[cfg(feature = "async")]
 pub use handle::asynchronous::{AsyncHandle, Update};
+#[doc(hidden)]
+pub use handle::ending::check_end;
 #[doc(hidden)]
 pub use handle::serving::Lifetime;
 #[doc(hidden)]

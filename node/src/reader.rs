@@ -38,6 +38,9 @@ pub struct Reader {
     connectivity: Option<Connectivity>,
     /// The number of items returned. They count as handled at the next read.
     returned: u64,
+    /// Whether the last batch has been returned.
+    has_ended: bool,
+    has_had_gap: bool,
 }
 
 /// Empty while a thread reads ahead, and locked while the consumer reads.
@@ -65,7 +68,15 @@ impl Reader {
             let watched = Arc::downgrade(&slot);
             caller.call(|runtime| runtime.readers.watch(watched)).await?;
         }
-        Ok(Self { slot, spool, remote, connectivity: None, returned: 0 })
+        Ok(Self {
+            slot,
+            spool,
+            remote,
+            connectivity: None,
+            returned: 0,
+            has_ended: false,
+            has_had_gap: false,
+        })
     }
 
     /// Makes [`Batch::connectivity`] report whether the node is cut off or has caught up: first the
@@ -75,15 +86,29 @@ impl Reader {
     }
 
     /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
-    /// the node has stopped and everything that it stored has been read.
+    /// the node has stopped and everything that it stored has been read, or after the reader's
+    /// [end](crate::Handle::reader_until).
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
         self.read_shared(timeout).map(|(batch, _)| batch)
+    }
+
+    /// Returns whether the reader has reached its [end](crate::Handle::reader_until) without a gap.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.has_ended && !self.has_had_gap
     }
 
     /// Like [`Reader::read`], for a reader with a pool. Not a stable API.
     #[doc(hidden)]
     pub fn read_shared(&mut self, timeout: Duration) -> Option<(Batch, SharedPayloads)> {
-        self.read_beside(timeout, None)
+        if self.has_ended {
+            return None;
+        }
+
+        let (batch, shared) = self.read_beside(timeout, None)?;
+        self.has_ended = batch.is_last();
+        self.has_had_gap |= batch.items.iter().any(|item| matches!(item, Item::Gap(_)));
+        Some((batch, shared))
     }
 
     /// Like [`Reader::read_shared`]. Once nothing is spooled, the loop may put lone items into `outlet`,

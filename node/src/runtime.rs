@@ -699,6 +699,7 @@ impl Runtime {
             self.replica_waits.deadline(),
             self.member_waits.deadline(),
             self.catch_up_waits.deadline(),
+            self.readers.deadline(),
             queued_sends,
             #[cfg(feature = "async")]
             self.calls.deadline(),

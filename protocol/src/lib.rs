@@ -237,7 +237,7 @@ pub use report::survey::{
 pub use report::{
     Counters, Event, Notice, PartitionWait, PeerInfo, PeerState, Refused, Statistic, Status,
 };
-pub use subscription::{Batch, Cursor, Position, StartAt, Subscription};
+pub use subscription::{Batch, Cursor, EndAt, Position, StartAt, Subscription};
 pub use time::{Monotonic, Now, Wall};
 
 // The other crates of this project use the rest. None of it is a stable API.

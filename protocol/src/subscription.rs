@@ -25,6 +25,8 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
+use end::End;
+pub use end::EndAt;
 use history::Replayer;
 use losses::{Losses, Since};
 use sent_from::SentFrom;
@@ -42,6 +44,7 @@ use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
 use crate::time::{Now, Wall};
 
 mod cursor;
+mod end;
 mod history;
 mod losses;
 mod sent_from;
@@ -102,7 +105,7 @@ pub struct Batch {
     /// resumed subscription reports those messages as a gap once they are evicted.
     ///
     /// A position with sequence number 0 names no message. It removes a sender that the node has
-    /// forgotten, or gives the cursor the time of this read.
+    /// forgotten, gives the cursor the time of this read, or marks the [last batch](Batch::is_last).
     pub skipped: Vec<Position>,
     /// The state after `items`, if it has changed and the subscription
     /// [asked for it](Subscription::report_connectivity). It is not serialised.
@@ -136,6 +139,12 @@ impl Batch {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty() && self.skipped.is_empty() && self.connectivity.is_none()
+    }
+
+    /// Returns whether the subscription has reached its [end](EndAt) with this batch.
+    #[must_use]
+    pub fn is_last(&self) -> bool {
+        self.skipped.contains(&Position::END)
     }
 }
 
@@ -185,6 +194,7 @@ pub struct Subscription {
     /// Unlike the cursor, it is never pruned: a peer may offer these messages again after the node
     /// has forgotten them, and their age may be too low to show that they are old.
     known_at_start: Vec<MessageId>,
+    end: Option<Box<End>>,
     pub(crate) losses: Losses,
     replayer: Option<Box<Replayer>>,
 }
@@ -557,6 +567,7 @@ impl Subscription {
     ) -> (Vec<Entry<'a>>, Batch) {
         let mut entries = Vec::new();
         let mut batch = Batch::default();
+        let mut end = None;
 
         // The consumer applies a batch's skipped positions after its items. Skipped positions left
         // over from earlier batches must therefore be reported before any new item. Nothing is read
@@ -576,6 +587,7 @@ impl Subscription {
             // A consumer that stops within a batch must not keep a position of an earlier network.
             if self.skipped.positions().len() == 0 {
                 entries = self.merge(now, broadcast, fill_bytes);
+                end = self.take_end(store);
             }
             self.prune(store, store.ledger.capacity(senders_max));
             let is_waiting = self.replayer.as_ref().is_some_and(|it| it.waiting().next().is_some());
@@ -584,6 +596,7 @@ impl Subscription {
 
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         self.add_read_time(now.wall.0.max(broadcast.stamps.floor), &entries, &mut batch.skipped);
+        batch.skipped.extend(end);
         (entries, batch)
     }
 
@@ -837,6 +850,10 @@ impl Subscription {
     /// would yield after `last`.
     fn successor(&self, now: Now, store: &Store, last: MessageId, slot: Slot) -> Option<Stamp> {
         let id = MessageId { sequence: last.sequence.checked_add(1)?, ..last };
+        if self.mark(id.origin) < id.sequence {
+            return None;
+        }
+
         let record =
             store.at(slot).filter(|it| it.id == id && !self.awaits_predecessor(store, id))?;
         let is_old = |start| store.date_at(slot).is_some_and(|date| date.is_before(start, now));
@@ -883,7 +900,7 @@ impl Subscription {
 
     /// Returns what comes next from a sender, or notes what it waits for.
     fn look_at(&mut self, now: Now, store: &Store, origin: Origin) -> Option<Next> {
-        let next = self.next_of(now, store, origin);
+        let next = self.next_before_end(now, store, origin);
         if let (Err(Wait::History), Some(replayer)) = (&next, &mut self.replayer) {
             replayer.note_waiting(origin);
         }
@@ -944,7 +961,8 @@ impl Subscription {
     fn wants(&self, message: &Saved<'_>) -> bool {
         let (topic, payload) = content(message);
         let is_old = self.sent_from().is_some_and(|time| time.follows_message(message));
-        !payload.is_empty() && self.matches(topic) && !is_old
+        let is_late = self.end.as_ref().is_some_and(|end| end.excludes(message));
+        !payload.is_empty() && self.matches(topic) && !is_old && !is_late
     }
 
     /// Whether `topic` passes the subscription's filter.

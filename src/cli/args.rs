@@ -17,6 +17,7 @@ use crate::cli::Error;
 pub(crate) use crate::settings::value::{delay, fraction, merge_ranges, node};
 
 pub(crate) mod beginning;
+pub(crate) mod ending;
 mod latency_table;
 pub(crate) mod network_choice;
 pub(crate) mod node_choice;

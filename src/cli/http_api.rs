@@ -37,6 +37,7 @@ mod route;
 mod routes;
 mod sending;
 mod token;
+mod until;
 
 const LIMITS: Limits =
     Limits { connections_max: 256, head_bytes_max: 16 << 10, stack_bytes: 1 << 20 };

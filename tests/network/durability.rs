@@ -20,6 +20,7 @@ mod missing_members;
 mod partition_wait;
 mod pipe;
 mod rotation;
+mod until;
 
 /// A `run-node` process, which is killed when it is dropped.
 struct NodeProcess {

@@ -293,6 +293,8 @@ pub struct FollowOptions {
     pub(super) is_retained: bool,
     /// Whether to report the unknown values, in the same way as the connectivity.
     pub reports_unknown: bool,
+    /// Where the subscription ends.
+    pub end: Option<gossip_protocol::EndAt>,
 }
 
 /// What a node offers its followers.
@@ -304,6 +306,8 @@ pub struct FollowSupport {
     pub(super) reads_by_time: bool,
     /// Always true. Without it, the last release's commands do not send [`names::UNHANDLED`].
     pub(super) measures_lag: bool,
+    /// Whether it obeys [`FollowOptions::end`]. An older node would ignore that.
+    pub(super) can_end: bool,
 }
 
 /// A query about the cluster. A *survey* is one that the node puts to every member.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_protocol::{Message, MessageId, StartAt, Topic, UnknownValues};
+use gossip_protocol::{EndAt, Message, MessageId, StartAt, Topic, UnknownValues};
 
 use super::Handle;
 use crate::error::Error;
@@ -59,7 +59,7 @@ impl Handle {
         pool: &Arc<PayloadPool>,
         topic: Option<Topic>,
         is_prefix: bool,
-        start: StartAt,
+        (start, end): (StartAt, Option<EndAt>),
         since: Option<Duration>,
         lifetime: Lifetime,
     ) -> Result<Reader, Error> {
@@ -69,6 +69,9 @@ impl Handle {
         store.pool = Some(Arc::clone(pool));
         if is_prefix {
             store.match_prefix();
+        }
+        if let Some(end) = end {
+            store.end_at(end);
         }
         if lifetime == Lifetime::Request {
             store.make_brief();

@@ -18,7 +18,9 @@ use std::task::Waker;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use gossip_protocol::{Batch, Item, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall};
+use gossip_protocol::{
+    Batch, EndAt, Item, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall,
+};
 
 use super::caller::Caller;
 use super::clock;
@@ -310,6 +312,11 @@ impl StoreReader {
         lock(&self.signals.progress).is_prefix = true;
     }
 
+    /// See [`Subscription::end_at`].
+    pub(crate) fn end_at(&mut self, end: EndAt) {
+        self.subscription.iter_mut().for_each(|subscription| subscription.end_at(end));
+    }
+
     /// Says that it serves only one request, and so neither spools nor counts as a follower.
     pub(crate) fn make_brief(&mut self) {
         self.spool = None;
@@ -508,6 +515,11 @@ pub(crate) struct Readers {
 impl Readers {
     pub(crate) fn watch(&mut self, follower: Weak<impl Watched + 'static>) {
         self.watched.push(follower);
+    }
+
+    /// Returns when a waiting subscription must be read, to notice its end.
+    pub(super) fn deadline(&self) -> Option<Monotonic> {
+        self.loans.iter().filter_map(|loan| loan.subscription.deadline()).min()
     }
 
     /// Checks the watched followers, if that is due.

@@ -121,6 +121,7 @@ impl Node {
         subscription: &mut Subscription,
         copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> Batch {
+        subscription.look_for_end(now, &self.broadcast.store, || self.has_all_obtainable());
         let batch =
             subscription.read(now, &self.broadcast, self.fx.config.limits.ledger_max(), copy);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
@@ -133,6 +134,7 @@ impl Node {
     #[doc(hidden)]
     pub fn read_encoded(&self, now: Now, subscription: &mut Subscription) -> (Vec<u8>, Batch) {
         let senders_max = self.fx.config.limits.ledger_max();
+        subscription.look_for_end(now, &self.broadcast.store, || self.has_all_obtainable());
         let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })

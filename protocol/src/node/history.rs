@@ -121,6 +121,19 @@ impl Node {
         self.broadcast.store.ledger.history.as_ref()?.estimate_birth(id).filter(|it| *it >= expiry)
     }
 
+    /// Whether the node has caught up, and fetched as much of the others' histories as it has room for.
+    pub(super) fn has_all_obtainable(&self) -> bool {
+        if !self.has_fetched_all() {
+            return false;
+        }
+
+        let history = self.broadcast.history_status(&self.fx);
+        let lacks_only_room = history.history_excluded_messages > 0
+            && history.history_missing_messages == 0
+            && history.history_absent_members == 0;
+        !self.has_history() || history.is_history_whole > 0 || lacks_only_room
+    }
+
     /// Returns how many messages a subscription has yet to pass after its last read, on any topic, and
     /// about when the oldest was sent.
     #[must_use]

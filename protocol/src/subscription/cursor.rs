@@ -34,6 +34,12 @@ pub struct Position {
 }
 
 impl Position {
+    /// Marks the [last batch](super::Batch::is_last). It belongs to no sender, and moves no cursor.
+    pub(super) const END: Self = Self {
+        id: MessageId { origin: Origin { node: NodeId(0), incarnation: 3 }, sequence: 0 },
+        stamp_time: None,
+    };
+
     /// Creates a position from its fields.
     #[must_use]
     pub fn new(id: MessageId, stamp_time: Option<u64>) -> Self {

@@ -63,6 +63,11 @@ impl Replayer {
         self.waiting.iter().copied()
     }
 
+    /// Iterates over the saved messages that wait, each with its predecessor.
+    pub(super) fn successors(&self) -> impl Iterator<Item = (MessageId, MessageId)> {
+        self.successors.iter().filter_map(|(id, predecessor)| Some((*id, (*predecessor)?)))
+    }
+
     pub(super) fn on_cursor_moved(&mut self) {
         self.examined_at = None;
     }
@@ -182,8 +187,7 @@ impl Subscription {
     pub(super) fn begin_replay(&mut self, broadcast: &Broadcast, history: &History) {
         let lead = |origin: &Origin| {
             let read = self.cursor.get(*origin).map_or(0, |position| position.id.sequence);
-            let next = MessageId { origin: *origin, sequence: read.checked_add(1)? };
-            history.lead(IdRange::starting_at(next))
+            history.lead(IdRange::spanning(*origin, read.checked_add(1)?, self.mark(*origin))?)
         };
         let replay = Replay::new(self.pending.iter().filter_map(lead).collect());
 

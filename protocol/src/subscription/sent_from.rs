@@ -12,7 +12,7 @@ use crate::ids::set::IdRange;
 use crate::time::{Now, Wall};
 
 /// By how much this node's dating of a message may be late.
-const DATING_ERROR_MAX: Duration = Duration::from_secs(60);
+pub(super) const DATING_ERROR_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SentFrom(pub(super) Wall);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gossip_node::runtime::clock;
-use gossip_protocol::{Cursor, Position, Wall, parse_duration};
+use gossip_protocol::{Cursor, Position, StartAt, Wall, parse_duration};
 use jiff::civil::{DateTime, Time};
 use jiff::{Span, SpanRelativeTo, Timestamp};
 
@@ -73,22 +73,39 @@ impl Beginning {
             Self::Now | Self::Retained => None,
         }
     }
+
+    pub(crate) fn start_at(self) -> StartAt {
+        match self {
+            Self::Start => StartAt::Beginning,
+            Self::Now => StartAt::Now,
+            Self::Retained => StartAt::Retained,
+            Self::Time(time) => StartAt::Time(time),
+        }
+    }
+}
+
+pub(super) fn past_or_future(text: &str) -> Result<Wall, ParseError> {
+    any_time(text, clock::now().wall, &local_zone::find())
 }
 
 fn past_time(text: &str, now: Wall, zone: &LocalZone) -> Result<Wall, ParseError> {
+    let time = any_time(text, now, zone)?;
+    if time.since(now) > AHEAD_MAX { Err(ParseError::Future) } else { Ok(time) }
+}
+
+fn any_time(text: &str, now: Wall, zone: &LocalZone) -> Result<Wall, ParseError> {
     let text = text.trim();
     if text.len() > TEXT_BYTES_MAX {
         return Err(ParseError::Syntax);
     }
 
-    let time = if let Some(time) = unix_time(text)? {
-        time
+    if let Some(time) = unix_time(text)? {
+        Ok(time)
     } else if let Some(age) = age(text) {
-        now - age
+        Ok(now - age)
     } else {
-        date_and_time(text, now, zone)?
-    };
-    if time.since(now) > AHEAD_MAX { Err(ParseError::Future) } else { Ok(time) }
+        date_and_time(text, now, zone)
+    }
 }
 
 /// Parses `1799415000` and `@1799415000.25`. Returns `None` if the text is not a number.
@@ -110,7 +127,11 @@ fn unix_time(text: &str) -> Result<Option<Wall>, ParseError> {
 
 /// Parses `1.5h`, as other options do, and also `-2h`, `1h30m` and `2 days ago`.
 fn age(text: &str) -> Option<Duration> {
-    let text = text.strip_suffix("ago").or(text.strip_prefix('-')).unwrap_or(text).trim_end();
+    length(text.strip_suffix("ago").or(text.strip_prefix('-')).unwrap_or(text).trim_end())
+}
+
+/// Parses a length of time that has no sign.
+pub(super) fn length(text: &str) -> Option<Duration> {
     // With a colon, it is a time of day. A plus would mean the future.
     if text.contains(':') || text.starts_with(['+', '-']) {
         return None;

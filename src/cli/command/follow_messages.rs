@@ -5,17 +5,18 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::builder::ArgPredicate::IsPresent;
 use gossip_node::runtime::clock;
 use gossip_node::{Backlog, FramedBatch, ItemView, SeenValues};
 use gossip_protocol::{
-    Batch, Connectivity, Cursor, Item, MessageId, Origin, Position, StartAt, Topic,
+    Batch, Connectivity, Cursor, EndAt, Item, MessageId, Origin, Position, StartAt, Topic,
 };
 
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::node_choice::{self, NodeChoice};
 use crate::cli::args::spool::SpoolChoice;
 use crate::cli::args::topics::Topics;
-use crate::cli::args::{self, timeout};
+use crate::cli::args::{self, ending, timeout};
 use crate::cli::follow::{Handler, Stop, shell_command};
 use crate::cli::render::count;
 use crate::cli::render::group::{Group, Unwritten};
@@ -32,6 +33,7 @@ mod discarded;
 pub(crate) mod job;
 mod pipe;
 mod source;
+mod until;
 
 use cursor_file::CursorFile;
 use pipe::Pipe;
@@ -42,6 +44,7 @@ Examples:
   gossip follow-messages 4
   gossip follow-messages local --topic cache --from now --json
   gossip follow-messages local --topic orders --from 2h
+  gossip follow-messages local --topic orders --from yesterday --until today --json
   gossip follow-messages local --topic config --from retained --exec ./apply.sh
   gossip follow-messages local --topic-prefix config/ --from retained --connectivity
   gossip follow-messages 4 --count 10 --timeout 5s
@@ -61,6 +64,11 @@ prints only messages that are sent from now on. --from retained prints only reta
 current ones and the cleared topics, then their changes, and never an older value after a newer
 one. If the node lacks a value, the command warns. If a restart of the whole cluster has lost a
 value, it is reported as cleared once the node has caught up.
+
+--until ends the command once it has read everything up to TIME, which may be in the future, such as
++10min. --until now ends it after the messages that the node knows of, and is the only end that a
+cursor allows. Both wait until the node has caught up and fetched its history. The exit code is 0
+only at that end and without a gap, so it is 1 after --timeout, a signal or a closed stdout.
 
 --connectivity reports the current state, and then each change. `cut_off` means that the node has
 lost its cluster, lacks a retained value or cannot be reached. `caught_up` follows the messages
@@ -107,7 +115,12 @@ pub(crate) struct Args {
     /// Where to begin, unless the cursor file exists [default: start]
     #[arg(long, value_name = "start|now|retained|TIME", value_parser = Beginning::parse)]
     #[arg(allow_hyphen_values = true)]
+    #[arg(default_value_ifs = [("cursor", IsPresent, None), ("until", IsPresent, Some("start"))])]
     from: Option<Beginning>,
+    /// Exit after the messages up to then; the exit code is 1 if any may be missing
+    #[arg(long, value_name = "now|TIME", value_parser = ending::parse)]
+    #[arg(allow_hyphen_values = true, conflicts_with = "count")]
+    until: Option<EndAt>,
     /// Also report when the node is cut off, and when it has caught up
     #[arg(long, value_parser = clap::builder::BoolishValueParser::new())]
     connectivity: bool,
@@ -123,7 +136,7 @@ pub(crate) struct Args {
     /// Exit after COUNT messages; gaps and other events do not count
     #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
     count: Option<u64>,
-    /// Exit after this time; the exit code is 1 if --count was not reached
+    /// Exit after this time; the exit code is 1 if --count or --until was not reached
     #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
     timeout: Option<Duration>,
     #[command(flatten)]
@@ -145,7 +158,7 @@ fn with_variable(arg: clap::Arg) -> clap::Arg {
     }
 }
 
-/// Delivers messages until a signal, a closed stdout, `--count` or `--timeout`.
+/// Delivers messages until a signal, a closed stdout, `--count`, `--until` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     if args.beginning() == Beginning::Retained && args.cursor.is_some() {
         return Err(Error::usage(
@@ -154,6 +167,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
             "leave out --cursor",
         ));
     }
+
+    until::check(args)?;
 
     let prints_with_cursor = args.cursor.is_some() && args.exec.is_none();
     let pipe = if prints_with_cursor { Pipe::of_stdout()? } else { None };
@@ -203,10 +218,11 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         seen: SeenValues::default(),
         unknown: BTreeSet::new(),
         connectivity: None,
+        progress: until::Progress::default(),
     };
 
     let followed = consumer.follow();
-    let is_planned = args.count == Some(consumer.delivered) || stop.has_timed_out();
+    let is_planned = consumer.has_all_wanted() || stop.has_timed_out();
     if followed.is_ok() && is_planned {
         consumer.finish_pipe();
     }
@@ -214,6 +230,9 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     consumer.save()?;
     followed?;
 
+    if args.until.is_some() {
+        return consumer.progress.verdict(args, &stop, consumer.delivered);
+    }
     match args.count.zip(args.timeout) {
         Some((wanted, timeout)) if consumer.delivered < wanted && stop.has_timed_out() => {
             Err(Error::failed(
@@ -252,6 +271,7 @@ struct Consumer<'a> {
     unknown: BTreeSet<Topic>,
     /// The state that was reported last.
     connectivity: Option<Connectivity>,
+    progress: until::Progress,
 }
 
 impl Consumer<'_> {
@@ -299,8 +319,8 @@ impl Consumer<'_> {
             self.on_batch(framed)?;
         }
 
-        // With --count or a closed stdout, the user wants no more.
-        let is_satisfied = self.args.count == Some(self.delivered) || self.stop.has_reader_left();
+        // With --count, --until or a closed stdout, the user wants no more.
+        let is_satisfied = self.has_all_wanted() || self.stop.has_reader_left();
         if is_satisfied || source.has_history() {
             return Ok(());
         }
@@ -358,7 +378,10 @@ impl Consumer<'_> {
         if must_save || self.file.as_ref().is_some_and(CursorFile::is_due) {
             self.save()?;
         }
-        batch.connectivity.map_or(Ok(()), |state| self.report(state))
+        batch.connectivity.map_or(Ok(()), |state| self.report(state))?;
+
+        self.progress.on_batch(batch);
+        Ok(())
     }
 
     /// Delivers a change of connectivity, if that was asked for.
@@ -497,7 +520,11 @@ impl Consumer<'_> {
     }
 
     fn is_done(&self) -> bool {
-        self.args.count == Some(self.delivered) || self.stop.is_requested()
+        self.has_all_wanted() || self.stop.is_requested()
+    }
+
+    fn has_all_wanted(&self) -> bool {
+        self.args.count == Some(self.delivered) || self.progress.has_ended
     }
 }
 

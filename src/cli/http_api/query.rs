@@ -7,14 +7,14 @@ use std::time::Duration;
 use gossip_node::http::{Body, Budget, Request};
 use gossip_node::send::SendRequest;
 use gossip_protocol::members::MEMBERS_MAX;
-use gossip_protocol::{Topic, parse_duration};
+use gossip_protocol::{EndAt, Topic, parse_duration};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::reply::{Refusal, Status};
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
-use crate::cli::args::{integer, timeout};
+use crate::cli::args::{ending, integer, timeout};
 
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
@@ -25,6 +25,7 @@ pub(super) struct Query {
     pub(super) from: Beginning,
     pub(super) replicas: Option<usize>,
     pub(super) timeout: Option<Duration>,
+    pub(super) until: Option<EndAt>,
     pub(super) retain: bool,
     pub(super) connectivity: bool,
     pub(super) follow: bool,
@@ -70,6 +71,11 @@ pub(super) const TIMEOUT: Parameter = Parameter {
         let time = Some(time).filter(|time| *time <= TIMEOUT_MAX);
         time.map(|_| query.timeout = time).ok_or("the limit is 5min".into())
     },
+};
+pub(super) const UNTIL: Parameter = Parameter {
+    name: "until",
+    schema: || json!({ "type": "string", "description": "now, or a time as in `from`, which may be in the future." }),
+    set: |query, text| ending::parse(text).map(|it| query.until = Some(it)),
 };
 pub(super) const RETAIN: Parameter = Parameter {
     name: "retain",
@@ -141,12 +147,16 @@ impl Query {
                 Err(_) => Err("it is not UTF-8".into()),
             };
             // No schema can say which times are in the past.
-            let is_time = name == FROM.name && !seen.contains(&index);
+            let is_time = [FROM.name, UNTIL.name].contains(&&*name) && !seen.contains(&index);
             let status = if is_time { Status::UNPROCESSABLE } else { Status::BAD_REQUEST };
             set.map_err(|why| status.refuse(format!("invalid value for '{name}'"), why))?;
             seen.push(index);
         }
 
+        // A replay with an end promises everything before it.
+        if query.until.is_some() && seen.iter().all(|index| known[*index].0.name != FROM.name) {
+            (FROM.set)(&mut query, "start").expect("it is a beginning");
+        }
         if query.topics.topic.is_some() && query.topics.topic_prefix.is_some() {
             return Err(Status::UNPROCESSABLE
                 .refuse("conflicting parameters", "give either topic or topic-prefix"));

@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::query::{DEFAULT_TIMEOUT, Query, body};
 use super::reply::{self, Refusal, Reply, Status};
-use super::{Api, pieces};
+use super::{Api, pieces, until};
 use crate::api;
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
@@ -38,6 +38,9 @@ pub(super) struct Read {
     items: Vec<api::Followed>,
     /// The body of the next request. Save it once all items are handled.
     cursor: Contents,
+    /// With `until=now`: whether the cursor has passed all messages that the node knew of at this read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_end: Option<bool>,
 }
 
 /// What a subscription selects, and where it begins.
@@ -56,7 +59,9 @@ fn reader(
     start: StartAt,
     since: Option<&Since>,
     lifetime: Lifetime,
-) -> Result<Reader, Error> {
+) -> Result<Reader, Refusal> {
+    until::check(query, &start)?;
+
     // The uptime of another host or boot means nothing here.
     let since = since
         .filter(|since| Some(&since.boot_id) == api.boot_id.as_ref())
@@ -64,8 +69,14 @@ fn reader(
         .filter(|uptime| *uptime <= clock::uptime());
     let is_prefix = topics.topic_prefix.is_some();
     let topic = topics.start().cloned();
-    let mut reader =
-        api.node.shared_reader(&api.payloads, topic, is_prefix, start, since, lifetime)?;
+    let mut reader = api.node.shared_reader(
+        &api.payloads,
+        topic,
+        is_prefix,
+        (start, query.until),
+        since,
+        lifetime,
+    )?;
     if query.connectivity {
         reader.report_connectivity();
     }
@@ -84,6 +95,10 @@ pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<
         Beginning::Time(time) => StartAt::Time(time),
     };
     let mut reader = reader(api, query, &query.topics, start, None, Lifetime::Stream)?;
+    if query.until.is_some() {
+        return until::stream(request, query.timeout, reader);
+    }
+
     Reply::stream(request, query.timeout, |to, wait| {
         let (batch, shared) = reader.read_shared(wait).ok_or(Error::Stopped)?;
         for item in &batch.items {
@@ -98,6 +113,9 @@ pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<
 
 pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     let Selection { topics, start, since, caught_up } = selection(api, query, request)?;
+    // Every read returns a cursor, even if it begins without one.
+    until::check(query, &StartAt::Cursor(Cursor::default()))?;
+
     // Until it has a cursor for "now", a client would lose messages with its connection.
     let timeout = if start == StartAt::Now {
         Duration::ZERO
@@ -111,20 +129,21 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     let began = clock::monotonic();
     let deadline = began + timeout.max(READ_TIME_MIN);
     let left = || deadline.since(clock::monotonic());
-    let (items, shared, change) = loop {
+    let (items, shared, change, is_at_end) = loop {
         let (batch, shared) =
             reader.read_shared(left().min(HANG_UP_INTERVAL)).ok_or(Error::Stopped)?;
         batch.items.iter().for_each(|item| cursor.advance(item));
+        let is_at_end = batch.is_last();
         cursor.extend(batch.skipped);
 
         let state = batch.connectivity.map(|state| state == Connectivity::CaughtUp);
         let change = state.filter(|_| state != caught_up);
-        let has_news = !batch.items.is_empty() || change.is_some();
+        let has_news = !batch.items.is_empty() || change.is_some() || is_at_end;
         // The check may take time, which a read that can be answered at once must not lose.
         let has_left =
             || began + HANG_UP_INTERVAL <= clock::monotonic() && request.client().has_left();
         if has_news || left().is_zero() || has_left() {
-            break (batch.items, shared, change);
+            break (batch.items, shared, change, is_at_end);
         }
     };
     drop(reader);
@@ -141,7 +160,8 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
         if let Some(is_caught_up) = change {
             write!(to, "{separator}{}", connectivity_line(is_caught_up).trim_end())?;
         }
-        Ok(writeln!(to, r#"],"cursor":{}}}"#, cursor.trim_end())?)
+        let at_end = query.until.map(|_| format!(r#","at_end":{is_at_end}"#)).unwrap_or_default();
+        Ok(writeln!(to, r#"],"cursor":{}{at_end}}}"#, cursor.trim_end())?)
     })
 }
 

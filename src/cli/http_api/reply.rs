@@ -20,7 +20,7 @@ pub(super) const OK: &str = "200 OK";
 pub(super) const JSON: &str = "Content-Type: application/json";
 pub(super) const NO_STORE: &str = "Cache-Control: no-store";
 /// The last one keeps nginx from holding lines back.
-const STREAM_HEADERS: &[&str] =
+pub(super) const STREAM_HEADERS: &[&str] =
     &["Content-Type: application/x-ndjson", NO_STORE, "X-Accel-Buffering: no"];
 
 pub(super) enum Reply {

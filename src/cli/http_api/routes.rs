@@ -3,7 +3,7 @@
 use schemars::json_schema;
 
 use super::query::{
-    CONNECTIVITY, FOLLOW, FROM, Parameter, REPLICAS, RETAIN, TIMEOUT, TOPIC, TOPIC_PREFIX,
+    CONNECTIVITY, FOLLOW, FROM, Parameter, REPLICAS, RETAIN, TIMEOUT, TOPIC, TOPIC_PREFIX, UNTIL,
 };
 use super::reply::Reply;
 use super::route::{Content, Route, json, lines};
@@ -77,6 +77,10 @@ pub(super) const ROUTES: &[Route] = &[
             (FROM, "Where to begin."),
             WITH_CONNECTIVITY,
             STREAM_TIMEOUT,
+            (
+                UNTIL,
+                "End after the messages up to then. After a gap or the timeout, the response is cut off, so that the client fails.",
+            ),
         ],
         takes: None,
         returns: &[lines::<api::Followed>()],
@@ -97,6 +101,7 @@ pub(super) const ROUTES: &[Route] = &[
             ),
             (TIMEOUT, "Answer without items after this time: 10s by default."),
             WITH_CONNECTIVITY,
+            (UNTIL, "Only `now`: do not wait for new messages, and report `at_end`."),
         ],
         takes: Some((json::<Option<Contents>>(), false)),
         returns: &[json::<reading::Read>()],

@@ -14,6 +14,7 @@ mod cursors;
 mod lines;
 mod responses;
 mod tokens;
+mod until;
 
 const AUTHORIZED: &str = "Authorization: Bearer 0123456789abcdef";
 /// The offset of the API's port.

@@ -63,7 +63,10 @@ impl Client {
 
         let is_retained = *start == StartAt::Retained;
         let options = FollowOptions { is_retained, ..options };
-        let support = self.ask_named(names::FOLLOW_OPTIONS, &options)?;
+        let support: FollowSupport = self.ask_named(names::FOLLOW_OPTIONS, &options)?;
+        if options.end.is_some() && !support.can_end {
+            return Err(Error::Outdated(self.connection.addr));
+        }
 
         self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
         let positions: Vec<Position> = match start {

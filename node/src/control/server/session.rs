@@ -265,7 +265,12 @@ impl Session<'_> {
             names::FOLLOW_OPTIONS => {
                 self.follow_options = arguments(fields)?;
                 let has_history = node.inspect(Node::has_history)?;
-                Fields::of(&FollowSupport { has_history, reads_by_time: true, measures_lag: true })
+                Fields::of(&FollowSupport {
+                    has_history,
+                    reads_by_time: true,
+                    measures_lag: true,
+                    can_end: true,
+                })
             }
             names::FOLLOWERS => {
                 Fields::of(&Vec::from_iter(node.followers()?.iter().map(Fields::of)))

@@ -42,6 +42,9 @@ pub(super) fn follow(
     if options.is_prefix {
         reader.match_prefix();
     }
+    if let Some(end) = options.end {
+        reader.end_at(end);
+    }
     if options.reports_connectivity {
         reader.remote().report_connectivity();
     }

@@ -129,6 +129,7 @@ impl Target {
         let client = record.client(node)?;
         let mut options = FollowOptions::default();
         options.since = self.since;
+        options.end = self.args.until;
         options.reports_connectivity = self.args.connectivity;
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
