@@ -303,7 +303,7 @@ impl Handle {
         self.inspect(move |node| node.unknown_retained(&prefix).collect())
     }
 
-    /// Subscribes to a topic, beginning with the messages that the node stores.
+    /// Subscribes to a topic, beginning with the messages that the node has [in memory](StartAt::Memory).
     ///
     /// Until the node has [caught up](Handle::wait_caught_up), more history may follow.
     ///
@@ -311,7 +311,7 @@ impl Handle {
     ///
     /// Fails if the topic is invalid or the node has stopped.
     pub fn subscribe(&self, topic: &str) -> Result<Subscription, Error> {
-        self.subscribe_from(Some(topic), StartAt::Beginning)
+        self.subscribe_from(Some(topic), StartAt::Memory)
     }
 
     /// Subscribes to one topic, or with `None` to all, beginning at `start`.

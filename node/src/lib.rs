@@ -51,7 +51,7 @@
 //! # Receiving
 //!
 //! A [`Subscription`] reads from the node's store. It includes the node's own
-//! messages, and begins with those that are stored, in the order of their [`Stamp`]s and marked as
+//! messages, and begins with those in memory, in the order of their [`Stamp`]s and marked as
 //! [replayed](Message::replayed). After that, messages of different senders may come in a different
 //! order on each node. Stamps are the same everywhere, so "highest stamp wins" converges.
 //!
@@ -62,7 +62,9 @@
 //! unreachable. A cache would rather have its gap, and should turn that wait off.
 //!
 //! To continue after your program restarts, save a [`Cursor`] and pass it in [`StartAt::Cursor`].
-//! Delivery is then at least once, and ids tell duplicates apart.
+//! Delivery is then at least once, and ids tell duplicates apart. A new cursor begins with the oldest
+//! message in the node's data directory, as [`StartAt::Beginning`] does. A cache needs none of those,
+//! and should begin at [`StartAt::Now`].
 //!
 //! ```no_run
 //! # use std::time::Duration;

@@ -63,9 +63,13 @@ const UNKNOWN_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StartAt {
-    /// With each sender's first message. Those that are no longer in memory are a gap, even if a
-    /// data directory has them.
+    /// With each sender's first message, also from a data directory. Those that the node no longer
+    /// has are a gap.
     Beginning,
+    /// With the messages that the node has in memory. Without a data directory, that is the same as
+    /// [`StartAt::Beginning`]. With one, at most one gap stands for all earlier messages. It is
+    /// [unnamed](Gap::is_unnamed) if the node knows of several ranges of them.
+    Memory,
     /// With the messages sent from now on. Older ones are skipped even if they arrive later,
     /// provided that the age stated in their copies shows them to be older. That age may be too low
     /// by a second per hop (two for a large message) plus the time in transit. A node that
@@ -78,7 +82,7 @@ pub enum StartAt {
     /// clock that jumped forward, and its sender's clock also disagrees with the follower's.
     Now,
     /// After the positions of an earlier subscription. A node with a data directory reads what it has
-    /// evicted since from there.
+    /// evicted since from there. The default cursor begins with each sender's first message.
     Cursor(Cursor),
     /// With the messages whose [`sent_at`](Message::sent_at) is this time or later, also from a data
     /// directory. Those that it no longer has are a gap. A message that arrives live, a minute or more
@@ -285,6 +289,8 @@ struct Merge<'a> {
     entries: Vec<Entry<'a>>,
     /// Whether the batch will begin with an unnamed gap.
     has_unnamed_gap: bool,
+    /// The index in `entries` of the gap for what precedes [`StartAt::Memory`].
+    left_out: Option<usize>,
     /// How many of the [`STEPS_MAX`] steps are used.
     steps: usize,
     /// The size of the payloads in `entries`.
@@ -346,12 +352,12 @@ impl Subscription {
     ) -> Self {
         let now = at.monotonic;
         let store = &broadcast.store;
-        let has_cursor = start != StartAt::Beginning && start != StartAt::Cursor(Cursor::default());
-        let replayer = Replayer::new(at, store, has_cursor);
+        let replayer = Replayer::new(at, store, &start);
         let mut new = Self { topic, live_from: store.messages.end, replayer, ..Self::default() };
 
         match start {
             StartAt::Beginning => new,
+            StartAt::Memory => Self { is_undated: true, ..new },
             StartAt::Retained => Self { next_value_slot: Some(0), replayer: None, ..new },
             StartAt::Time(time) => {
                 let cursor = vec![Position::of_sent_from(time)].into();
@@ -602,9 +608,9 @@ impl Subscription {
 
     /// Adds the read time to a batch that may leave the consumer's cursor without a stamp.
     fn add_read_time(&mut self, time: u64, entries: &[Entry<'_>], skipped: &mut Vec<Position>) {
-        skipped.extend(
-            self.cursor.sent_from().filter(|_| self.is_undated).map(Position::of_sent_from),
-        );
+        // A time that skips nothing need not be saved.
+        let sent_from = self.cursor.sent_from().filter(|time| self.is_undated && *time > Wall(0));
+        skipped.extend(sent_from.map(Position::of_sent_from));
         let is_needed = std::mem::take(&mut self.is_undated)
             || entries.iter().any(|entry| matches!(entry, Entry::Gap(_)))
             || skipped.iter().any(Position::lacks_stamp);
@@ -700,6 +706,9 @@ impl Subscription {
         while let Some(next) = merge.pop() {
             let origin = next.origin();
             let progress = match next {
+                Next::Gap { first, last } if self.last_left_out(now, store, first).is_some() => {
+                    self.leave_out(&mut merge, Gap::new(origin, first.sequence, last))
+                }
                 Next::Gap { first, last } => self.read_gap(&mut merge, first, last),
                 Next::Skip { last } => {
                     let stamp_time = store.get(last).map(|record| record.first_copy().stamp());
@@ -750,6 +759,7 @@ impl Subscription {
             frontier: BinaryHeap::from(frontier),
             entries: Vec::new(),
             has_unnamed_gap: self.read_version < store.ledger.forgotten_version(),
+            left_out: None,
             // One step is reserved for the unnamed gap.
             steps: usize::from(store.ledger.has_overflowed()),
             bytes: 0,
@@ -761,9 +771,7 @@ impl Subscription {
     fn read_gap(&mut self, merge: &mut Merge<'_>, first: MessageId, last: u64) -> Progress {
         let gap = Gap::new(first.origin, first.sequence, last);
         merge.entries.push(Entry::Gap(gap));
-        if self.last_left_out(merge.now, merge.store, first).is_none() {
-            self.losses.on_gap(merge.now, merge.store, merge.misses, gap);
-        }
+        self.losses.on_gap(merge.now, merge.store, merge.misses, gap);
 
         // After missing an idle sender's last messages, the consumer may have missed those of
         // dropped senders too.
@@ -823,11 +831,16 @@ impl Subscription {
 
     /// Notes where the next batch resumes, and returns the entries of this one.
     fn finish_merge<'a>(&mut self, merge: Merge<'a>) -> Vec<Entry<'a>> {
-        let Merge { now, store, misses, frontier, mut entries, has_unnamed_gap, .. } = merge;
+        let Merge { now, store, misses, frontier, mut entries, has_unnamed_gap, left_out, .. } =
+            merge;
         let ledger = &store.ledger;
 
         if has_unnamed_gap {
             self.missed_stamp = None;
+            // It stands for what was left out, too.
+            if let Some(index) = left_out {
+                entries.remove(index);
+            }
             entries.insert(0, Entry::Gap(Gap::unnamed()));
             self.losses.on_gap(now, store, misses, Gap::unnamed());
         }

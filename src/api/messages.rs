@@ -179,7 +179,7 @@ pub(crate) struct Gap {
     pub(crate) last: String,
     /// The number of missing messages.
     pub(crate) count: u64,
-    /// True if the gap stands for any number of messages of forgotten senders; otherwise absent.
+    /// True if the gap stands for any number of earlier messages, of any senders; otherwise absent.
     /// `origin` is then 0, both ids are `0.0`, and `count` is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) unnamed: Option<bool>,

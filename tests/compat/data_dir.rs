@@ -71,9 +71,9 @@ fn text(item: Item) -> String {
     }
 }
 
-/// The texts and gaps that a new reader gets.
+/// The texts and gaps that a reader of memory gets at once.
 fn history(node: &Handle) -> Vec<String> {
-    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
+    let mut reader = node.reader(None, StartAt::Memory).unwrap();
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     items.into_iter().map(text).collect()
 }
@@ -218,7 +218,7 @@ fn format_1_opens_intact() {
     // Of the 43 messages, the limit of 32 evicted the first 11. The last 3 are unread.
     assert_eq!((status.messages, status.unread, status.known_messages), (32, 3, 43));
 
-    let mut reader = node.reader(None, StartAt::Beginning).unwrap();
+    let mut reader = node.reader(None, StartAt::Memory).unwrap();
     let items = reader.read(Duration::from_secs(60)).unwrap().items;
     let [
         Item::Gap(gap),

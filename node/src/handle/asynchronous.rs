@@ -205,7 +205,7 @@ impl AsyncHandle {
 
     /// See [`Handle::subscribe`].
     pub async fn subscribe(&self, topic: &str) -> Result<BoxStream<'static, Update>, Error> {
-        self.subscribe_from(Some(topic), StartAt::Beginning).await
+        self.subscribe_from(Some(topic), StartAt::Memory).await
     }
 
     /// See [`Handle::subscribe_from`].

@@ -94,7 +94,8 @@ impl Gap {
     }
 
     /// Returns whether the gap stands for any number of messages of senders that the node or its
-    /// peers have forgotten. Both its ids are then `0.0`, and its count is 1.
+    /// peers have forgotten, or for those before [`StartAt::Memory`](crate::StartAt::Memory). Both
+    /// its ids are then `0.0`, and its count is 1.
     #[must_use]
     pub fn is_unnamed(&self) -> bool {
         *self == Self::unnamed()
@@ -116,9 +117,7 @@ impl Gap {
 impl fmt::Display for Gap {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.count() {
-            _ if self.is_unnamed() => {
-                f.write_str("an unknown number of messages of forgotten senders")
-            }
+            _ if self.is_unnamed() => f.write_str("an unknown number of earlier messages"),
             1 => write!(f, "message {}", self.first),
             count => write!(f, "{count} messages, {} to {}", self.first, self.last),
         }

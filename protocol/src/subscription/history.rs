@@ -4,16 +4,16 @@
 //! which keeps them in stamp order. The driver runs the replay apart from the node. Only the cursor
 //! says how far it has got, so the subscription moves between disk and memory without a repeat or a skip.
 //!
-//! A subscription that begins without a cursor gets gaps for what the node has evicted by then, as it
-//! would without a history. That gives its consumer a position for each of those senders.
+//! A subscription from [`StartAt::Memory`] *leaves out* what the node has evicted by then. Its consumer gets
+//! one gap for all of that, and a skipped position for each of those senders.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::losses::is_value;
 use super::{
-    BATCH_BYTES, Batch, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX, Subscription, Wait,
-    content,
+    BATCH_BYTES, Batch, Entry, Merge, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX, StartAt,
+    Subscription, Wait, content,
 };
 use crate::broadcast::Broadcast;
 use crate::broadcast::history::{
@@ -23,6 +23,7 @@ use crate::broadcast::ledger::Moment;
 use crate::broadcast::store::{Record, Store};
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, Origin};
+use crate::report::delivery::Gap;
 use crate::time::{Now, Wall};
 
 /// A batch ends after this much of other topics, so that its consumer's cursor keeps moving.
@@ -34,8 +35,10 @@ const STARTS_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(super) struct Replayer {
     began: Wall,
-    /// For a subscription without a cursor: when it began, and what the node held then.
+    /// For [`StartAt::Memory`]: when it began, and what the node held then.
     first_read: Option<(Moment, IdSet)>,
+    /// Whether the consumer has had its gap for what is left out.
+    has_left_out: bool,
     /// The senders that wait for a sought message, or for another sender.
     waiting: BTreeSet<Origin>,
     /// The history's version when they were last examined; `None` if the cursor has moved since.
@@ -48,10 +51,11 @@ pub(super) struct Replayer {
 }
 
 impl Replayer {
-    pub(super) fn new(now: Now, store: &Store, has_cursor: bool) -> Option<Box<Self>> {
+    pub(super) fn new(now: Now, store: &Store, start: &StartAt) -> Option<Box<Self>> {
         store.ledger.history.as_ref()?;
         let began = Moment::before(now.monotonic, Duration::ZERO);
-        let first_read = (!has_cursor).then(|| (began, store.held().iter().collect()));
+        let first_read =
+            (*start == StartAt::Memory).then(|| (began, store.held().iter().collect()));
         Some(Box::new(Self { began: now.wall, first_read, ..Self::default() }))
     }
 
@@ -139,18 +143,35 @@ impl Subscription {
         }
     }
 
-    /// Returns the last of the messages from `id` on that a subscription without a cursor leaves to history.
+    /// Returns the last of the messages from `id` on that a subscription from memory leaves out.
     pub(super) fn last_left_out(&self, now: Now, store: &Store, id: MessageId) -> Option<u64> {
         let (began, held) = self.replayer.as_ref()?.first_read.as_ref()?;
-        if let Some(next) = held.ids().common_with(IdRange::starting_at(id)).next() {
-            return (next.first > id.sequence).then(|| next.first - 1);
-        }
 
         // Once it has read a sender's message, it reads on. But a retained value outlives those after it.
         let is_reading = self.cursor.get(id.origin).is_some_and(|last| {
             last.stamp_time.is_some() && !store.get(last.id).is_some_and(is_value)
         });
-        store.last_sent_before(*began, now, id).filter(|_| !is_reading)
+        if is_reading {
+            return None;
+        }
+
+        match held.ids().common_with(IdRange::starting_at(id)).next() {
+            Some(next) => (next.first > id.sequence).then(|| next.first - 1),
+            None => store.last_sent_before(*began, now, id),
+        }
+    }
+
+    /// Skips messages that are left out. Only the first such range yields a gap, which loses its ids
+    /// if the same batch has another.
+    pub(super) fn leave_out(&mut self, merge: &mut Merge<'_>, gap: Gap) -> Progress {
+        if let Some(index) = merge.left_out {
+            merge.entries[index] = Entry::Gap(Gap::unnamed());
+        } else if let Some(replayer) = self.replayer.as_mut().filter(|it| !it.has_left_out) {
+            replayer.has_left_out = true;
+            merge.left_out = Some(merge.entries.len());
+            merge.entries.push(Entry::Gap(gap));
+        }
+        Progress::Skipped(Position::new(gap.last, None))
     }
 
     /// Whether a replay has stopped at this message, for a predecessor that is still unread.

@@ -50,8 +50,6 @@ allowances! {
     PartitionWait,
     /// storage.md: "It fetches no further back than its own limit allows."
     OlderThanHistory,
-    /// reading.md: "Without a cursor, a follower begins with what the node has in memory".
-    LeftToHistory,
     /// limits.md: "A node refuses a longer message from a peer, and reports it as a gap."
     ///
     /// values-and-members.md: "A node that cannot have the current value of a topic marks the topic

@@ -9,7 +9,6 @@ use super::allowances::Allowance;
 use super::history::History;
 use super::member::{Life, Member};
 use super::outages::partition_wait;
-use super::subscriber::Subscriber;
 use super::{Simulation, nanos};
 
 /// A history is reachable once a path to it has worked for this long, in which two members find each other.
@@ -171,16 +170,10 @@ impl Simulation {
         &self,
         member: &Member,
         history: &History,
-        subscriber: &Subscriber,
         gap: &Gap,
     ) -> Result<(), String> {
         let observed = &self.checker.observed;
-        for (&id, sent) in self.checker.sent.range(gap.first..=gap.last) {
-            let is_left_out = subscriber.is_from_beginning && sent.at <= subscriber.subscribed_at;
-            if self.allowances.grant(Allowance::LeftToHistory, is_left_out) {
-                continue;
-            }
-
+        for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {
             let holder =
                 self.history_holder(member, id).or_else(|| self.absent_history_holder(member, id));
             let error = match holder {

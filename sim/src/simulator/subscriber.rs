@@ -55,7 +55,6 @@ pub(super) struct Subscriber {
     succeeded: BTreeMap<Origin, MessageId>,
     /// Whether the subscription began without a cursor, and with the first messages.
     pub(super) is_from_beginning: bool,
-    pub(super) subscribed_at: u64,
     /// Whether a replay has ended, of which the node has yet to learn.
     has_replayed: bool,
     /// The gaps that it has read in this step.
@@ -299,7 +298,6 @@ impl Subscriber {
             let subscription = self.subscription.get_or_insert_with(|| {
                 let cursor = Cursor::from(self.positions.values().copied().collect::<Vec<_>>());
                 self.is_from_beginning = self.positions.is_empty() && self.late.is_none();
-                self.subscribed_at = at;
                 let is_new = self.late.is_some_and(|late| !late.has_subscribed);
                 let start = if is_new { StartAt::Now } else { StartAt::Cursor(cursor) };
                 let mut subscription = node.subscribe(filter.cloned(), start);

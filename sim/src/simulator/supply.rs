@@ -77,7 +77,7 @@ impl Simulation {
         gap: &Gap,
     ) -> Result<(), String> {
         if let Some(history) = &member.history {
-            return self.check_read_with_history(member, history, subscriber, gap);
+            return self.check_read_with_history(member, history, gap);
         }
 
         for (&id, _) in self.checker.sent.range(gap.first..=gap.last) {

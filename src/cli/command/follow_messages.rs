@@ -59,8 +59,9 @@ payload that is not UTF-8 is in `payload_base64`. Without it, a time from anothe
 seconds with or without @. It begins with a gap if the history does not reach back that far. An
 existing cursor file takes precedence over --from, so remove the file to rewind.
 
---from start reports the messages that have left memory as a gap, and begins after them. --from now
-prints only messages that are sent from now on. --from retained prints only retained values: the
+--from start, and a new cursor, begin with the oldest message in the history. With neither, one gap
+stands for the part of the history that has left memory. --from now prints only messages that are
+sent from now on, which suits a cache. --from retained prints only retained values: the
 current ones and the cleared topics, then their changes, and never an older value after a newer
 one. If the node lacks a value, the command warns. If a restart of the whole cluster has lost a
 value, it is reported as cleared once the node has caught up.
@@ -112,7 +113,7 @@ pub(crate) struct Args {
     node: NodeChoice,
     #[command(flatten)]
     topics: Topics,
-    /// Where to begin, unless the cursor file exists [default: start]
+    /// Where to begin, unless the cursor file exists [default: start with --cursor, or else memory]
     #[arg(long, value_name = "start|now|retained|TIME", value_parser = Beginning::parse)]
     #[arg(allow_hyphen_values = true)]
     #[arg(default_value_ifs = [("cursor", IsPresent, None), ("until", IsPresent, Some("start"))])]
@@ -515,6 +516,7 @@ impl Consumer<'_> {
     fn start(&self) -> StartAt {
         match self.args.beginning() {
             Beginning::Retained => StartAt::Retained,
+            _ if self.args.from.is_none() && self.args.cursor.is_none() => StartAt::Memory,
             _ => self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor),
         }
     }

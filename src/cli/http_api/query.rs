@@ -22,7 +22,7 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(super) struct Query {
     pub(super) topics: Topics,
-    pub(super) from: Beginning,
+    pub(super) from: Option<Beginning>,
     pub(super) replicas: Option<usize>,
     pub(super) timeout: Option<Duration>,
     pub(super) until: Option<EndAt>,
@@ -52,10 +52,10 @@ pub(super) const FROM: Parameter = Parameter {
     schema: || {
         let description =
             "start, now, retained, or a time: 2h, 2027-01-08T13:30:00Z or Unix seconds.";
-        json!({ "type": "string", "default": "start", "description": description })
+        json!({ "type": "string", "description": description })
     },
     set: |query, text| {
-        Beginning::parse(text).map(|it| query.from = it).map_err(|why| why.to_string())
+        Beginning::parse(text).map(|it| query.from = Some(it)).map_err(|why| why.to_string())
     },
 };
 pub(super) const REPLICAS: Parameter = Parameter {

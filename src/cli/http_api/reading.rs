@@ -89,10 +89,11 @@ fn connectivity_line(is_caught_up: bool) -> String {
 
 pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
     let start = match query.from {
-        Beginning::Start => StartAt::Beginning,
-        Beginning::Now => StartAt::Now,
-        Beginning::Retained => StartAt::Retained,
-        Beginning::Time(time) => StartAt::Time(time),
+        None => StartAt::Memory,
+        Some(Beginning::Start) => StartAt::Beginning,
+        Some(Beginning::Now) => StartAt::Now,
+        Some(Beginning::Retained) => StartAt::Retained,
+        Some(Beginning::Time(time)) => StartAt::Time(time),
     };
     let mut reader = reader(api, query, &query.topics, start, None, Lifetime::Stream)?;
     if query.until.is_some() {
@@ -168,7 +169,8 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
 fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selection, Refusal> {
     let body = body(request, &api.documents, cursor_format::BYTES_MAX)?;
     let body = body.as_ref();
-    if query.from == Beginning::Retained {
+    let from = query.from.unwrap_or_default();
+    if from == Beginning::Retained {
         return Err(Status::UNPROCESSABLE.refuse(
             "retained values have no cursor",
             "only GET /v1/messages takes from=retained",
@@ -177,10 +179,10 @@ fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selectio
 
     if matches!(body.trim_ascii(), b"" | b"null") {
         let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
-        let boot_id = api.boot_id.clone().filter(|_| query.from == Beginning::Now);
+        let boot_id = api.boot_id.clone().filter(|_| from == Beginning::Now);
         let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
         // Only a subscription with a cursor dates it.
-        let start = query.from.cursor().map_or(StartAt::Now, StartAt::Cursor);
+        let start = from.cursor().map_or(StartAt::Now, StartAt::Cursor);
         return Ok(Selection { topics: query.topics.clone(), start, since, caught_up: None });
     }
 

@@ -74,7 +74,7 @@ pub(super) const ROUTES: &[Route] = &[
         parameters: &[
             ONLY_TOPIC,
             ONLY_PREFIX,
-            (FROM, "Where to begin."),
+            (FROM, "Where to begin: by default, with the messages in memory."),
             WITH_CONNECTIVITY,
             STREAM_TIMEOUT,
             (
@@ -97,7 +97,7 @@ pub(super) const ROUTES: &[Route] = &[
             ONLY_PREFIX,
             (
                 FROM,
-                "Where to begin without a cursor: start, a time, or now, which returns a cursor at once.",
+                "Where to begin without a cursor: start (the default), a time, or now, which returns a cursor at once.",
             ),
             (TIMEOUT, "Answer without items after this time: 10s by default."),
             WITH_CONNECTIVITY,

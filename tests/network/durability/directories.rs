@@ -130,7 +130,7 @@ fn eviction_survives_restart() {
 
     let _node = start(&lab, 1, "1 --data-dir data");
     let mut follower =
-        connector(&lab)(1).unwrap().follow(None, &StartAt::Beginning, Default::default()).unwrap();
+        connector(&lab)(1).unwrap().follow(None, &StartAt::Memory, Default::default()).unwrap();
     let items = follower.read().unwrap().items;
     assert_matches!(items[0], Item::Gap(gap) if gap.count() == 900, "{:?}", items[0]);
     // One gap for the evicted messages, and the 100 messages that were kept.

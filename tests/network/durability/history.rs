@@ -1,11 +1,11 @@
 //! The history on disk, through the commands and the library. Memory holds 100 messages.
 
-use std::fs;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use std::{assert_matches, fs};
 
 use gossip_node::runtime::clock;
-use gossip_node::{Builder, Handle, Item, Key, Limits, NodeId, StartAt};
+use gossip_node::{Builder, Cursor, Handle, Item, Key, Limits, NodeId, StartAt};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -50,6 +50,26 @@ fn a_cursor_goes_on_from_disk_after_a_crash() {
     assert_eq!(numbers(&follow(&lab, "1 --cursor c", 2_000)), all(1_001..=3_000));
     // Without a cursor, a follower begins with memory.
     assert_eq!(numbers(&follow(&lab, "1", 100)), [vec![0], all(2_901..=3_000)].concat());
+}
+
+/// Each start of the node is another sender, and memory has only the end of the last.
+#[test]
+fn start_and_new_cursors_read_the_history_and_other_followers_get_one_gap() {
+    let lab = lab();
+    for _ in 0..3 {
+        let node = start(&lab, 1, &format!("1 --data-dir data {SMALL}"));
+        lab.send_many(1, 150);
+        node.stop();
+    }
+
+    let _node = start(&lab, 1, &format!("1 --data-dir data {SMALL}"));
+    for options in ["1 --from start", "1 --cursor c"] {
+        assert_eq!(numbers(&follow(&lab, options, 450)), all(1..=150).repeat(3), "{options}");
+    }
+
+    let events = follow(&lab, "1", 100);
+    assert_eq!(numbers(&events), [vec![0], all(51..=150)].concat());
+    assert_eq!(events[0]["unnamed"], true);
 }
 
 #[test]
@@ -259,6 +279,24 @@ fn embedded(lab: &Lab) -> Handle {
 fn payload(item: Item) -> Vec<u8> {
     let Item::Message(message) = item else { panic!("{item:?}") };
     message.payload
+}
+
+#[test]
+fn only_a_subscription_without_a_start_leaves_out_the_history() {
+    let lab = Lab::new();
+    let node = embedded(&lab);
+    let mut ids = Vec::new();
+    node.send_all("", &[b"order"; 300], &mut ids).unwrap();
+    node.shutdown().unwrap();
+    drop(node);
+
+    let node = embedded(&lab);
+    for start in [StartAt::Beginning, StartAt::Cursor(Cursor::default())] {
+        let first = node.subscribe_from(None, start).unwrap().recv_timeout(TEST_TIMEOUT).unwrap();
+        assert_matches!(first, Item::Message(message) if message.id == ids[0]);
+    }
+    let first = node.subscribe("").unwrap().recv_timeout(TEST_TIMEOUT).unwrap();
+    assert_matches!(first, Item::Gap(gap) if gap.count() == 200);
 }
 
 #[test]

@@ -428,7 +428,7 @@ fn documented_consumer_resumes_from_its_cursor() {
     fs::write(lab.directory().join("api.token"), "0123456789abcdef\n").unwrap();
     let cursor = || fs::read(lab.directory().join("cursor.json")).ok();
     for text in ["apple", "banana"] {
-        ask(&lab, "POST /v1/messages?topic=cache", text, 200);
+        ask(&lab, "POST /v1/messages?topic=orders", text, 200);
         let before = cursor();
         let mut consumer = lab.tool("python3").args(["-c", &script]).spawn().unwrap();
         wait_for("a saved cursor", || cursor() != before);

@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use gossip_protocol::{Batch, Position, StartAt, Topic, codec};
+use gossip_protocol::{Batch, Cursor, Position, StartAt, Topic, Wall, codec};
 
 use super::connection::Connection;
 use super::error::{Error, classify};
@@ -30,7 +30,7 @@ const SPARES_MAX: usize = 2;
 /// A subscription at a node; see [`Client::follow`].
 ///
 /// The node closes the connection after 30 days without a read. Resume with a
-/// [`Cursor`](gossip_protocol::Cursor) then, as after a restart of the node.
+/// [`Cursor`] then, as after a restart of the node.
 #[derive(Debug)]
 pub struct Follower {
     connection: Connection,
@@ -69,7 +69,11 @@ impl Client {
         }
 
         self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        // No position at all means `StartAt::Memory`.
+        let from_start = || vec![Position::of_sent_from(Wall(0))];
         let positions: Vec<Position> = match start {
+            StartAt::Beginning => from_start(),
+            StartAt::Cursor(cursor) if *cursor == Cursor::default() => from_start(),
             StartAt::Cursor(cursor) => cursor.clone().into(),
             StartAt::Time(time) => vec![Position::of_sent_from(*time)],
             _ => Vec::new(),

@@ -330,6 +330,7 @@ impl Session<'_> {
         let start = match std::mem::take(&mut self.cursor) {
             _ if options.is_retained => StartAt::Retained,
             _ if from_now => StartAt::Now,
+            cursor if cursor == Cursor::default() => StartAt::Memory,
             cursor => StartAt::Cursor(cursor),
         };
 

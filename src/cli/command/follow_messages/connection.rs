@@ -109,7 +109,7 @@ impl Connection {
 
 impl Target {
     fn move_past(&mut self, batch: &Batch) {
-        if self.start == StartAt::Now {
+        if matches!(self.start, StartAt::Now | StartAt::Memory) {
             self.start = StartAt::Cursor(Default::default());
         }
         if let StartAt::Cursor(cursor) = &mut self.start {

@@ -40,6 +40,12 @@ fn reads_and_streams_replay_the_history_from_a_time() {
     assert_eq!(next_event(&mut stream)["id"], "1.1");
     ask(&lab, "GET /v1/messages?from=2999-01-01", "", 422);
 
+    // Only a stream without `from` begins with memory.
+    let first = |request| next_event(&mut Lines::of(open(&lab, request, AUTHORIZED, "")));
+    assert_eq!(first("GET /v1/messages")["event"], "gap");
+    assert_eq!(first("GET /v1/messages?from=start")["id"], "1.1");
+    assert_eq!(ask(&lab, "POST /v1/reads", "null", 200)["items"][0]["id"], "1.1");
+
     for from in ["-1h", "1577836800", "@1577836800", "%401577836800.5"] {
         assert_eq!(
             ask(&lab, &format!("POST /v1/reads?from={from}"), "", 200)["items"][0]["id"],
