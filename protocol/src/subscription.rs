@@ -579,7 +579,7 @@ impl Subscription {
         // over from earlier batches must therefore be reported before any new item. Nothing is read
         // either while the node makes subscriptions wait for history that it is fetching.
         if self.skipped.positions().len() > 0
-            || broadcast.holds_subscriptions(now.monotonic)
+            || broadcast.holds_subscription(now.monotonic, self.start)
             || self.is_replaying()
         {
             self.is_drained = false;

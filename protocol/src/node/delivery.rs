@@ -108,7 +108,7 @@ impl Node {
     /// Each sender's messages come in order, after those of the start that it replaced, and each id is
     /// either delivered once or inside a gap. Messages that are stored together come in stamp order. A
     /// node that has just started yields nothing while it first catches up, for at most one gap timeout,
-    /// or until its store is about to evict unread messages.
+    /// or until its store is about to evict unread messages. [`StartAt::Now`] does not wait for that.
     pub fn read(&self, now: Now, subscription: &mut Subscription) -> Batch {
         self.read_with(now, subscription, |_, payload| payload.to_vec())
     }

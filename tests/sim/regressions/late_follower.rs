@@ -41,6 +41,30 @@ fn old_message_behind_a_seemingly_new_one_ends_the_wait() {
     assert!(matches!(&items[..], [Item::Message(message)] if message.id == new), "{items:?}");
 }
 
+/// The backlog needs 8 s on the joiner's link.
+#[test]
+fn joiner_yields_new_messages_while_it_fetches_old_ones() {
+    let mut hosts = Hosts::default();
+    hosts.host.downlink = Some(Shaper::new(1_000_000, 16_000));
+    let mut simulation = Simulation::on_hosts(Options::new(&graph(Kind::Line, 3, 1), 1), hosts);
+    (1..=2).for_each(|node| simulation.start(node));
+    simulation.run_for(secs(3)).unwrap();
+    simulation.feed_bytes(1, 1_000, 1_000);
+    simulation.run_for(secs(20)).unwrap();
+
+    simulation.start(3);
+    let subscribe = |start| simulation.ask(3, |node, _| node.subscribe(None, start)).unwrap();
+    let [mut from_now, mut from_start] = [StartAt::Now, StartAt::Beginning].map(subscribe);
+    simulation.run_for(secs(2)).unwrap();
+    let new = simulation.send(2, "new", RELAYS).unwrap();
+    await_delivery(&mut simulation, &[new], secs(2));
+
+    let mut read = |it| simulation.ask(3, |node, now| node.read(now, it)).unwrap().items;
+    let items = read(&mut from_now);
+    assert!(matches!(&items[..], [Item::Message(message)] if message.id == new), "{items:?}");
+    assert_eq!(read(&mut from_start), []);
+}
+
 /// Joiners ask each other for history that they have only just fetched. Such requests are declined
 /// without a date. Part of the history is evicted, and later traffic evicts more.
 #[test]

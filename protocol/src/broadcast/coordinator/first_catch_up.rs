@@ -5,9 +5,14 @@
 //! unread, the wait also ends when the fetched messages fill half the retention (an eighth if the store
 //! was not empty). It ends sooner if the store would lack room for one more burst, or for a message of
 //! the largest size.
+//!
+//! A subscription that skips all messages from before the node's start wants none of that backlog, and
+//! does not wait.
+
+use std::time::Duration;
 
 use super::Broadcast;
-use crate::broadcast::ledger::Slot;
+use crate::broadcast::ledger::{Moment, Slot};
 use crate::broadcast::store::{Mark, RECENT_DIVISOR};
 use crate::config::NodeOptions;
 use crate::effects::Effects;
@@ -26,6 +31,8 @@ pub(crate) struct FirstCatchUp {
     start: Option<Mark>,
     /// Until when subscriptions wait for what it fetches.
     awaited_until: Monotonic,
+    /// When the node began to run. The backlog was sent before that.
+    running_since: Moment,
     /// The store's index when it had first caught up with a neighbour.
     pub(super) end: Option<u64>,
 }
@@ -52,6 +59,7 @@ impl Broadcast {
             let wait = self.retention_age().map_or(timeout, |age| timeout.min(age / 2));
             self.first_catch_up.start = Some(self.store.next());
             self.first_catch_up.awaited_until = fx.now + wait;
+            self.first_catch_up.running_since = Moment::before(fx.running_since, Duration::ZERO);
         }
 
         // This includes a wait that has just begun, because a small store is crowded at once.
@@ -77,10 +85,12 @@ impl Broadcast {
             || fills(bytes, limits.message_bytes_max() as u64, limits.retained_bytes_max)
     }
 
-    /// Returns whether subscriptions have to wait for these messages.
-    pub(crate) fn holds_subscriptions(&self, now: Monotonic) -> bool {
+    /// Returns whether a subscription has to wait for these messages, if it skips those that were
+    /// sent before `start`.
+    pub(crate) fn holds_subscription(&self, now: Monotonic, start: Option<Moment>) -> bool {
         self.first_catch_up.is_open()
             && now < self.first_catch_up.awaited_until
+            && start.is_none_or(|start| start < self.first_catch_up.running_since)
             && self.has_messages_to_fetch()
     }
 
