@@ -354,8 +354,8 @@ impl Builder {
     /// that they lose nothing that the node evicts. The default is 1 GiB, and 0 turns the spool off.
     ///
     /// No subscription takes more than it leaves to the others, or the last GiB of the disk. One
-    /// that finds no room gets a gap, and a warning is logged. With the `encryption` feature, the spool
-    /// is encrypted with keys that exist only in memory.
+    /// that finds no room goes on from the history or gets a gap, and a warning is logged. With the
+    /// `encryption` feature, the spool is encrypted with keys that exist only in memory.
     pub fn spool_bytes_max(mut self, bytes: u64) -> Self {
         self.spool.bytes_max = bytes;
         self

@@ -28,7 +28,7 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A subscription that is read in batches; see [`Handle::reader`](crate::Handle::reader).
 ///
-/// If it is read too slowly, it goes on from the node's history, or else [spools](crate::Builder::spool_bytes_max).
+/// If it is read too slowly, it [spools](crate::Builder::spool_bytes_max), and then goes on from the node's history.
 #[derive(Debug)]
 pub struct Reader {
     slot: Arc<Slot>,

@@ -4,7 +4,7 @@
 //! subscription at the node's pace and gives the batches to a [`Writer`], while the consumer takes
 //! them from the [`Spool`] at its own pace. Only what exceeds an allowance of memory goes to files.
 //! If those cannot grow, the writer waits, and the subscription later yields a gap for what the node
-//! has evicted meanwhile.
+//! has dropped meanwhile from both memory and its history.
 //!
 //! The newest batch, the *tail*, stays in memory and absorbs short ones, because each batch may cost
 //! the consumer a sync. Neither side holds the lock while it uses a file.
@@ -203,7 +203,7 @@ impl Writer {
         if self.warned_at.is_none_or(|at| now.since(at) >= WARNING_INTERVAL) {
             self.warned_at = Some(now);
             (self.log.warn)(&format!(
-                "a follower is behind, and gets a gap for what the node evicts now, because {error}"
+                "a follower is behind, and can now read only what the node keeps, because {error}"
             ));
         }
     }

@@ -42,8 +42,8 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// been received.
 ///
 /// A subscription that is not read never slows the node. Its channel holds at most 1,024 items or
-/// about 4 MiB, and the rest waits in the node's history, or else in a
-/// [spool](crate::Builder::spool_bytes_max). A gap takes the place of any that do not fit there.
+/// about 4 MiB, and the rest waits in a [spool](crate::Builder::spool_bytes_max), and beyond that in
+/// the node's history. A gap takes the place of any that fit in neither.
 ///
 /// A `Subscription<members::Event>` from [`Handle::follow_members`](crate::Handle::follow_members)
 /// holds one copy of the member table. If it is not read for a while, it first yields the events

@@ -73,7 +73,7 @@ fn id_of(item: Item) -> MessageId {
 fn slow_subscriptions_spool() {
     let directory = TempDir::new();
     fs::create_dir_all(directory.path()).unwrap();
-    for case in [keeping_up, blocking, asynchronous, never_reading] {
+    for case in [keeping_up, blocking, beside_a_history, asynchronous, never_reading] {
         case(directory.path());
         wait_until("the spools are closed", || spooled_bytes(directory.path()) == 0);
     }
@@ -87,6 +87,15 @@ fn keeping_up(directory: &Path) {
         assert_eq!(spooled_bytes(directory), 0);
         assert!(ids.iter().all(|id| next_message(&subscription).id == *id));
     }
+}
+
+fn beside_a_history(directory: &Path) {
+    let data = TempDir::new();
+    let node = spooling(directory).data_dir(data.path()).history_bytes_max(0).spawn().unwrap();
+    let subscription = node.subscribe("t").unwrap();
+    let ids = import(&node, "t", 2 * RETENTION, 1, directory);
+    assert!(spooled_bytes(directory) > 0);
+    assert!(ids.iter().all(|id| next_message(&subscription).id == *id));
 }
 
 fn blocking(directory: &Path) {

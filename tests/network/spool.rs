@@ -43,6 +43,25 @@ fn stalled_consumer_loses_nothing() {
     assert_eq!(follower.end(Signal::TERM), Some(0));
 }
 
+#[test]
+#[ignore = "slow"]
+fn stalled_consumer_loses_nothing_beside_a_history_without_room() {
+    let lab = Lab::new();
+    lab.ok("new-key my.key");
+    let options = format!("1 --data-dir data --history-bytes-max 0 --events off {RETENTION}");
+    let node = Background::node(&lab, 1, &options);
+    let mut follower = Background::follow(&lab, "1 --spool-dir .");
+    let count = import(&lab);
+
+    let mut lines = follower.lines();
+    for _ in 0..count {
+        assert_eq!(next(&mut lines).0, "delivered");
+    }
+    for command in [follower, node] {
+        command.end(Signal::KILL);
+    }
+}
+
 /// The command must find the node again while its spool is still full.
 #[test]
 #[ignore = "slow"]

@@ -83,8 +83,8 @@ pub(crate) struct StoreReader {
     visited_at: Monotonic,
     #[cfg(feature = "async")]
     replayer: Option<replay::Replayer>,
-    /// `None` if it should not spool. The history makes that needless, and of retained values, a slow consumer
-    /// wants only the latest.
+    /// `None` if it should not spool: of retained values, a slow consumer wants only the latest. A history
+    /// is no substitute, because other topics or a full disk can push any message out of it.
     pub(crate) spool: Option<spool::Options>,
     /// Whether batches say which retained values are unknown.
     pub(crate) reports_unknown: bool,
@@ -283,7 +283,7 @@ impl StoreReader {
             (Some(subscription), first_batch, disk, runtime.readers.spool.clone())
         });
         let (subscription, first_batch, disk, spool) = subscribed.await?;
-        let spool = Some(spool).filter(|it| it.bytes_max > 0 && seen.is_none() && disk.is_none());
+        let spool = Some(spool).filter(|it| it.bytes_max > 0 && seen.is_none());
 
         let (return_to, returned) = bounded(1);
         Ok(Self {

@@ -8,8 +8,8 @@ use crate::settings::value;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SpoolChoice {
-    /// Disk space for the spool, which holds the messages that slow followers have yet to read if
-    /// the node keeps no history; 0 turns it off [default: 1GiB]
+    /// Disk space for the spool, which holds the messages that slow followers have yet to read;
+    /// 0 turns it off [default: 1GiB]
     #[arg(long, value_name = "SIZE", value_parser = value::bytes, hide_short_help = true)]
     spool_bytes_max: Option<u64>,
     /// Directory of the spool [default: the first of $TMPDIR, /var/tmp and /tmp that is on a disk]

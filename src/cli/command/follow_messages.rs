@@ -52,7 +52,7 @@ Examples:
 Prints one line per message, with its time, id, topic and text: first those that the node has in
 memory, in the order of their stamps, then new ones. Each sender's messages come in order, and a
 gap takes the place of any that can no longer be fetched. If your reader is slow, the messages
-wait in the node's history, or without one in a spool of up to --spool-bytes-max. With --json, a
+wait in a spool of up to --spool-bytes-max, and beyond that in the node's history. With --json, a
 payload that is not UTF-8 is in `payload_base64`. Without it, a time from another day has its date.
 
 --from TIME replays the history from then: 2h or -2h, '2027-01-08 14:30' (local), RFC 3339, or Unix
@@ -61,10 +61,12 @@ existing cursor file takes precedence over --from, so remove the file to rewind.
 
 --from start, and a new cursor, begin with the oldest message in the history. With neither, one gap
 stands for the part of the history that has left memory. --from now prints only messages that are
-sent from now on, which suits a cache. --from retained prints only retained values: the
-current ones and the cleared topics, then their changes, and never an older value after a newer
-one. If the node lacks a value, the command warns. If a restart of the whole cluster has lost a
-value, it is reported as cleared once the node has caught up.
+sent from now on, which suits a cache.
+
+--from retained prints only retained values: the current ones and the cleared topics, then their
+changes, and never an older value after a newer one. If the node lacks a value, the command warns.
+If a restart of the whole cluster has lost a value, it is reported as cleared once the node has
+caught up.
 
 --until ends the command once it has read everything up to TIME, which may be in the future, such as
 +10min. --until now ends it after the messages that the node knows of, and is the only end that a
@@ -113,7 +115,7 @@ pub(crate) struct Args {
     node: NodeChoice,
     #[command(flatten)]
     topics: Topics,
-    /// Where to begin, unless the cursor file exists [default: start with --cursor, or else memory]
+    /// Where to begin, unless the cursor file exists [default with --cursor: start]
     #[arg(long, value_name = "start|now|retained|TIME", value_parser = Beginning::parse)]
     #[arg(allow_hyphen_values = true)]
     #[arg(default_value_ifs = [("cursor", IsPresent, None), ("until", IsPresent, Some("start"))])]
@@ -322,12 +324,14 @@ impl Consumer<'_> {
 
         // With --count, --until or a closed stdout, the user wants no more.
         let is_satisfied = self.has_all_wanted() || self.stop.has_reader_left();
-        if is_satisfied || source.has_history() {
+        if is_satisfied {
             return Ok(());
         }
-        let first = self.first_unhandled.or_else(|| source.first_spooled());
+        let Some(first) = self.first_unhandled.or_else(|| source.first_spooled()) else {
+            return Ok(());
+        };
         let count = self.backlog.unhandled().items;
-        first.map_or(Ok(()), |first| discarded::check(self.global, self.args, first, count))
+        discarded::check(self.global, self.args, &source, first, count)
     }
 
     /// Leaves only the retained values that change something, and warns of those that the node lacks.

@@ -1,8 +1,9 @@
 //! The history on disk, through the commands and the library. Memory holds 100 messages.
 
+use std::assert_matches;
+use std::fs;
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use std::{assert_matches, fs};
 
 use gossip_node::runtime::clock;
 use gossip_node::{Builder, Cursor, Handle, Item, Key, Limits, NodeId, StartAt};
@@ -251,10 +252,11 @@ fn retention_age_removes_messages_from_the_disk_of_an_idle_node() {
     wait_for("the segment to be dropped", || fs::read_dir(&log).unwrap().count() == 0);
 }
 
-/// The handler never succeeds. Only a node with a history still has the messages afterwards.
+/// The handler never succeeds. Only a node with room in its history still has the messages afterwards.
 #[test]
 fn a_stuck_follower_shows_its_lag_and_its_stop_names_any_loss() {
-    for (options, code) in [("--data-dir data", 0), ("", 1)] {
+    let no_room = "--data-dir data --history-bytes-max 0";
+    for (options, code) in [("--data-dir data", 0), (no_room, 1), ("", 1)] {
         let lab = lab();
         let _node = start(&lab, 1, &format!("1 {options} {SMALL}"));
         let follower = Background::follow(&lab, "1 --topic orders --cursor c --exec false");
@@ -265,7 +267,8 @@ fn a_stuck_follower_shows_its_lag_and_its_stop_names_any_loss() {
         });
         assert_eq!(lag(&lab.json("status"))["topic"], "orders");
 
-        lab.send_many(1, 300);
+        // The history drops whole segments.
+        lab.send_many(1, if options == no_room { 5_000 } else { 300 });
         assert_eq!(follower.end(Signal::TERM), Some(code), "{options}");
     }
 }

@@ -80,11 +80,7 @@ impl Source {
             spawn(node, move || forward_values(connection, &sender))?;
             Inbox::Values(events)
         } else {
-            // The history does what the spool's files would. But only a command that reads on notices a cut-off.
-            let no_files = spool::Options { bytes_max: 0, dir: None };
-            let options =
-                if has_history && !args.connectivity { no_files } else { args.spool.options() };
-            Inbox::Messages(Messages::new(connection, options)?)
+            Inbox::Messages(Messages::new(connection, args.spool.options())?)
         };
         Ok(Self { node, has_history, inbox })
     }
