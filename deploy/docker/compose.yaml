@@ -30,7 +30,8 @@ services:
       # GOSSIP_STRATEGY: tree:roots=separate
     # Each container gets a volume of its own at /data, which Compose keeps when it recreates it.
     # Its history takes up to 10 GiB, and leaves part of the disk free.
-    volumes: ["keys:/keys:ro", /data]
+    # Slow followers spool to another at /var/tmp. A tmpfs would not be used.
+    volumes: ["keys:/keys:ro", /data, /var/tmp]
     restart: unless-stopped
     healthcheck:
       test: [CMD, /gossip, check-node, --caught-up]

@@ -56,6 +56,9 @@ spec:
             - { name: GOSSIP_JOIN, value: gossip }
             - { name: GOSSIP_KEY_FILE, value: /keys/cluster.key }
             - { name: GOSSIP_DATA_DIR, value: /data }
+            # Slow followers spool to the same volume. An emptyDir would block `kubectl drain`, and is in
+            # memory under gVisor.
+            - { name: GOSSIP_SPOOL_DIR, value: /data }
             # Both are defaults, which a rollback of the image must not turn off.
             - { name: GOSSIP_ENCRYPT, value: "true" }
             - { name: GOSSIP_EVENTS, value: "off" }
