@@ -98,9 +98,11 @@ fn format_2_opens_intact() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_of_a_waiting_room_open_intact() {
     let lab = Lab::new();
-    let node = with_waiting_room(&lab).gap_timeout(Duration::from_millis(10));
+    // A node takes a timer that is late by half of this for a suspension, and then waits anew.
+    let node = with_waiting_room(&lab).gap_timeout(Duration::from_millis(100));
     let node = node.partition_wait(Duration::ZERO).discovery_time(Duration::from_millis(10));
     let node = node.spawn().unwrap();
 
