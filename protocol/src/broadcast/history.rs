@@ -33,7 +33,7 @@ pub use lookup::Lookup;
 pub(crate) use replay::{Cause, Lead, Loss, Replay, Sink, Taken};
 pub use replay::{LoadError, Segments};
 pub use runs::{Run, Runs};
-pub(crate) use saved::Saved;
+pub(crate) use saved::{Predecessor, Saved};
 pub use size::HistorySize;
 
 /// The runs that a history may have for each range that the ledger keeps.

@@ -94,10 +94,13 @@ impl Node {
         self.broadcast.on_page_job(&self.fx, job);
     }
 
-    /// Learns what a subscription's replay has not found. Call it before the next [`Node::read`].
+    /// Learns what a subscription's replay has found to be missing. Call it before the next [`Node::read`].
     pub fn on_replayed(&mut self, subscription: &mut Subscription) {
         for loss in subscription.take_history_losses() {
             self.broadcast.store.ledger.on_history_loss(self.fx.wall, loss);
+        }
+        for predecessor in subscription.take_predecessors() {
+            self.broadcast.store.ledger.on_replayed_predecessor(self.fx.now(), predecessor);
         }
     }
 

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::broadcast::Broadcast;
 use crate::broadcast::history::{
-    History, LoadError, Loss, Replay, Run, Saved, Segments, Sink, Taken,
+    History, LoadError, Loss, Predecessor, Replay, Run, Saved, Segments, Sink, Taken,
 };
 use crate::broadcast::ledger::Moment;
 use crate::broadcast::store::{Record, Store};
@@ -48,6 +48,8 @@ pub(super) struct Replayer {
     replay: Option<Replay>,
     age_max: Option<Duration>,
     losses: Vec<Loss>,
+    /// The predecessors that replays have met, and that the node may never have heard of.
+    predecessors: Vec<Predecessor>,
 }
 
 impl Replayer {
@@ -93,6 +95,10 @@ impl Subscription {
 
     pub(crate) fn take_history_losses(&mut self) -> Vec<Loss> {
         self.replayer.as_mut().map(|it| std::mem::take(&mut it.losses)).unwrap_or_default()
+    }
+
+    pub(crate) fn take_predecessors(&mut self) -> Vec<Predecessor> {
+        self.replayer.as_mut().map(|it| std::mem::take(&mut it.predecessors)).unwrap_or_default()
     }
 
     /// Makes the waiting senders pending again, if their wait may have ended.
@@ -300,7 +306,12 @@ impl<F> BatchSink<'_, F> {
 
         let has_to_wait = last.origin.incarnation < id.origin.incarnation
             && !self.subscription.cursor.has_passed(last);
-        has_to_wait && self.replayer.successors.entry(id).or_insert(Some(last)).is_some()
+        let Replayer { successors, predecessors, .. } = &mut *self.replayer;
+        let begin_wait = || {
+            predecessors.extend(message.dated_predecessor());
+            Some(last)
+        };
+        has_to_wait && successors.entry(id).or_insert_with(begin_wait).is_some()
     }
 }
 

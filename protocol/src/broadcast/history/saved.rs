@@ -22,6 +22,15 @@ pub(crate) struct Saved<'a> {
     pub(crate) flags: u8,
 }
 
+/// A message that a saved one names as its predecessor.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Predecessor {
+    pub(crate) id: MessageId,
+    /// By its sender's clock, and by this node's.
+    pub(crate) sent_at: Wall,
+    pub(crate) born: Wall,
+}
+
 impl<'a> Saved<'a> {
     #[inline]
     pub(crate) fn encode(&self, to: &mut Vec<u8>) {
@@ -79,6 +88,16 @@ impl<'a> Saved<'a> {
     #[inline]
     pub(crate) fn predecessor(&self) -> Option<MessageId> {
         Annotation::predecessor(self.rumor.annotation).map(|(id, _)| id)
+    }
+
+    /// Returns that message, and when it was sent at the latest.
+    pub(crate) fn dated_predecessor(&self) -> Option<Predecessor> {
+        let (id, older_by) = Annotation::predecessor(self.rumor.annotation)?;
+        Some(Predecessor {
+            id,
+            sent_at: self.rumor.sent_at - older_by,
+            born: self.born() - older_by,
+        })
     }
 
     /// Returns its age when this node's clock shows `now`.

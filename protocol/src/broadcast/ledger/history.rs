@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use super::{Date, Ledger};
-use crate::broadcast::history::{Cause, HistorySize, Loss, Run};
+use crate::broadcast::history::{Cause, HistorySize, Loss, Predecessor, Run};
 use crate::config::Limits;
 use crate::datagram::extension::Unsent;
 use crate::ids::set::{Checksum, IdRange, IdSet};
@@ -48,6 +48,18 @@ impl Ledger {
 
         runs.iter().for_each(|run| self.on_dropped(run.ids, run.newest));
         runs.iter().map(|run| run.bytes).sum()
+    }
+
+    /// Awaits a predecessor that a replay has met. A fetched message goes straight to the disk, so the ledger has
+    /// not seen what it names.
+    pub(crate) fn on_replayed_predecessor(&mut self, now: Now, predecessor: Predecessor) {
+        let Predecessor { id, sent_at, born } = predecessor;
+        let is_known = self.entry(id.origin).is_some_and(|entry| id.sequence <= entry.highest);
+        if !is_known && !self.may_have_forgotten(id.origin) {
+            self.expect(now.monotonic, &[IdRange::one(id)]);
+            let date = Date::new(id.sequence, sent_at, now.monotonic, now.wall.since(born));
+            self.set_date(id.origin, date, Unsent::Declined);
+        }
     }
 
     /// Records that a replay has not found messages.
