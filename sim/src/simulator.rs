@@ -560,6 +560,7 @@ impl Simulation {
             self.checker.ended(&self.members[index]);
         }
         self.members[index].end(life);
+        self.checker.outages.on_ended(self.members[index].id);
         if self.members[index].history.is_some() {
             self.observe_histories();
         }

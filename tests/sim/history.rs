@@ -578,6 +578,7 @@ fn apply_random_fault(simulation: &mut Simulation, rng: &mut Xoshiro256PlusPlus)
 }
 
 const FORMER_FAILURES: &[u64] = &[
+    1_799_581_340_430, // A node restarts, and no member tells it of a sender that has crashed.
     1_799_580_439_033, // A fetched message names a predecessor whose sender is unknown.
     1_799_580_439_128, // It names one beyond the last known id.
     25,                // A member returns during a round.

@@ -49,6 +49,11 @@ pub(super) fn partition_wait(options: &NodeOptions) -> Duration {
 }
 
 impl Outages {
+    /// What a member could notice ends with its process. Its next start is observed anew.
+    pub(super) fn on_ended(&mut self, member: NodeId) {
+        self.separated.retain(|(observer, _), _| *observer != member);
+    }
+
     /// Since when nothing has connected two members, if that is still so.
     pub(super) fn separated_since(&self, member: NodeId, other: NodeId) -> Option<u64> {
         self.separated.get(&(member, other)).filter(|it| it.healed_at.is_none()).map(|it| it.at)
