@@ -356,12 +356,8 @@ impl Broadcast {
     ) {
         let Self { store, links, flow, recovery, holders, .. } = self;
         if verdict == Verdict::Refused {
-            let passed_on = holders.passed_on_earlier(fx, store, ids);
-            for (level, ranges) in [(AckLevel::Refused, ids), (AckLevel::Stored, &passed_on)] {
-                if !ranges.is_empty() {
-                    recovery.on_got(fx, store, links, flow, from, Answer { level, ranges });
-                }
-            }
+            let answer = Answer { level: AckLevel::Refused, ranges: ids };
+            recovery.on_got(fx, store, links, flow, from, answer);
         }
         holders.on_receipt(fx, store, from.node, verdict, ids, is_leaving);
     }

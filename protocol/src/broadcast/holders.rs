@@ -8,14 +8,13 @@ use receipts::Receipts;
 use replicas::Context;
 
 use super::links::Links;
-use super::recovery::IDS_PER_FRAME_MAX;
 use super::store::{AckLevel, Record, Store};
 use super::transport::Transport;
 use crate::datagram::extension::Verdict;
 use crate::datagram::frame::Frame;
 use crate::effects::Effects;
 use crate::ids::link::{LinkChange, LinkState, Sender};
-use crate::ids::set::{self, IdRange, IdSet};
+use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{MessageId, NodeId};
 use crate::report::PeerState;
 use crate::time::Monotonic;
@@ -110,26 +109,6 @@ impl Holders {
             fx.counters.haves_sent += 1;
             fx.send_timed(from.node, Frame::Have, ids);
         }
-    }
-
-    /// Returns those of the `refused` messages that count as stored, because an earlier start of this node
-    /// has passed them on. This start has not sent them, so the peer once had them, and has evicted them since.
-    pub(super) fn passed_on_earlier(
-        &mut self,
-        fx: &Effects,
-        store: &Store,
-        refused: &[IdRange],
-    ) -> Vec<IdRange> {
-        let is_earlier =
-            |ids: &&IdRange| ids.origin.node == fx.config.node && ids.origin != fx.me();
-        let held = refused.iter().filter(is_earlier).flat_map(|ids| store.held().known_in(*ids));
-        let is_unsent = |id: &MessageId| {
-            store.get(*id).is_some_and(|it| it.is_unshared() && it.repairs_sent == 0)
-        };
-        let ids = set::to_ranges(held.take(IDS_PER_FRAME_MAX).filter(is_unsent).collect());
-
-        self.handover.iter_mut().for_each(|handover| handover.on_stored_once(&ids));
-        ids
     }
 
     pub(super) fn on_accepted(&mut self, id: MessageId) {
@@ -293,7 +272,8 @@ impl Holders {
 }
 
 /// Releases a batch of spared messages that no live neighbour still needs, and probes for the next.
-/// One that none could take is still the only copy, and waits for a new neighbour.
+/// One that none could take may be the only copy, and waits for a new neighbour, unless the history keeps it.
+/// After a long absence, the neighbours decline the messages that they once had and have evicted since.
 pub(super) fn pass_on_spared(
     fx: &mut Effects,
     store: &mut Store,
@@ -305,9 +285,12 @@ pub(super) fn pass_on_spared(
     }
 
     let is_settled = |record: &Record| links.alive().all(|link| record.is_settled_on(link.id));
+    let history = store.ledger.history.as_deref();
+    let is_on_disk =
+        |record: &Record| history.is_some_and(|it| it.on_disk.ids().contains(record.id));
     let settled = store.spared().take(receipts::IDS_MAX).filter(|(_, record)| {
         !links.may_lack(record)
-            && !record.is_unshared()
+            && (!record.is_unshared() || (is_settled(record) && is_on_disk(record)))
             && !transport.is_uploading_to_others(record.id, fx.config.node)
     });
     for slot in Vec::from_iter(settled.map(|(slot, _)| slot)) {

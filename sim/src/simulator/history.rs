@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use gossip_protocol::history::{
@@ -67,8 +67,8 @@ pub(super) struct History {
     ready_at: u64,
     /// Whether the next write of fetched messages fails.
     pub(super) fails_fetched_write: bool,
-    /// Until when it loads no page for other nodes.
-    pub(super) stalls_until: u64,
+    /// When it loads no page for other nodes.
+    pub(super) stall: Range<u64>,
     /// Since when it has had each message that can be read.
     pub(super) since: BTreeMap<MessageId, u64>,
     /// All messages that it has had, those that it has dropped, and those that were damaged.
@@ -99,7 +99,7 @@ impl History {
             loads: Cell::new(LOADS_PER_LATENCY),
             ready_at: 0,
             fails_fetched_write: false,
-            stalls_until: 0,
+            stall: 0..0,
             since: BTreeMap::new(),
             ever: BTreeSet::new(),
             dropped: BTreeSet::new(),
@@ -208,7 +208,7 @@ impl History {
                 node.on_page_job(now, job);
             }
         }
-        if self.stalls_until <= at {
+        if !self.stall.contains(&at) {
             self.jobs.extend(std::iter::from_fn(|| node.next_page_job()));
         }
     }

@@ -41,7 +41,7 @@ impl Simulation {
     #[doc(hidden)]
     pub fn stall_history(&mut self, node: u32, time: Duration) {
         let until = self.at + nanos(time);
-        self.members[node as usize - 1].history.iter_mut().for_each(|it| it.stalls_until = until);
+        self.members[node as usize - 1].history.iter_mut().for_each(|it| it.stall = self.at..until);
     }
 
     /// Sets the option that limits a node's history.
@@ -124,12 +124,15 @@ impl Simulation {
         let wait = nanos(partition_wait(&self.node_options));
 
         let had_it = |other: &&Member| {
-            let since = other.history.as_ref().and_then(|history| history.since.get(&id));
+            let Some(history) = &other.history else { return false };
             let parted_at = observed.parted_at.get(&(member.id, other.id));
-            since.zip(parted_at).is_some_and(|(since, parted_at)| {
+            history.since.get(&id).zip(parted_at).is_some_and(|(since, parted_at)| {
+                // A source is already absent while it sends no requested page.
+                let has_stalled = history.stall.contains(parted_at);
+                let absent_from = if has_stalled { history.stall.start } else { *parted_at };
                 since + nanos(REACHABLE_AFTER) <= *parted_at
                     && observed.started_at(member) < *parted_at
-                    && self.at < parted_at + wait
+                    && self.at < absent_from + wait
             })
         };
         let holder = self.members.iter().find(had_it)?;

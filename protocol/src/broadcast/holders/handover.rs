@@ -204,11 +204,6 @@ impl Handover {
         peer.known.extend(stored_among(store, ids));
     }
 
-    /// Notes that a peer has had these messages, although it no longer stores them.
-    pub(super) fn on_stored_once(&mut self, ids: &[IdRange]) {
-        self.own_stored.extend(ids.iter().copied());
-    }
-
     pub(super) fn on_receipt(
         &mut self,
         fx: &Effects,
