@@ -92,6 +92,8 @@ impl Fetcher {
         let now = Now { monotonic: Monotonic(1_000_000_000), wall: Wall(1 << 60) };
         let mut node = Node::new(&Config::new(NodeId(1), start(1), Key([7; 32]), 1), now);
         node.keep_history();
+        // It then catches up without waiting to be found.
+        node.set_ephemeral_port();
 
         let mut fetcher = Self { node, now, steps: 0, listed: IdSet::default(), saved: 0 };
         fetcher.write(false);
