@@ -174,7 +174,7 @@ mod aggregation;
 #[doc(hidden)]
 pub mod history {
     pub use crate::broadcast::history::{
-        Block, HistorySize, LoadError, Lookup, Run, Runs, Segments, pack, unpack,
+        Block, BlockTopics, HistorySize, LoadError, Lookup, Run, Runs, Segments, pack, unpack,
     };
     pub use crate::broadcast::{Fetched, PageJob};
     pub use crate::report::HistoryWait;
@@ -263,6 +263,6 @@ pub use {
         MessagePage, MessageQuery, Mixing, PathInfo, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Sent,
         What, Which,
     },
-    subscription::UnknownValues,
+    subscription::{Filter, Lookout, UnknownValues, Wake},
     time::duration::{ParseDurationError, parse_duration},
 };

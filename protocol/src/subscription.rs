@@ -29,6 +29,8 @@ use end::End;
 pub use end::EndAt;
 use history::Replayer;
 use losses::{Losses, Since};
+use resting::Postponed;
+pub use resting::{Filter, Lookout, Wake};
 use sent_from::SentFrom;
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +39,7 @@ use crate::broadcast::history::{LoadError, Saved, Segments};
 use crate::broadcast::ledger::Moment;
 use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Slot, Store};
+use crate::config::Limits;
 use crate::ids::set::IdRange;
 use crate::ids::topic::Topic;
 use crate::ids::{MessageId, Origin};
@@ -47,6 +50,7 @@ mod cursor;
 mod end;
 mod history;
 mod losses;
+mod resting;
 mod sent_from;
 
 /// The maximum number of messages and gaps examined for one batch. The node cannot relay while it
@@ -174,6 +178,7 @@ pub struct Subscription {
     cursor: Cursor,
     /// Skipped positions not yet reported to the consumer.
     skipped: Cursor,
+    postponed: Postponed,
     /// The senders of a resumed cursor whose positions may stem from an earlier network that used
     /// the same ids; see [`Subscription::verify_position`].
     unverified: BTreeSet<Origin>,
@@ -498,15 +503,15 @@ impl Subscription {
         self.losses.since = Since::Start;
     }
 
-    /// Reads the next batch. `senders_max` bounds the number of positions in the cursor.
+    /// Reads the next batch.
     pub(crate) fn read(
         &mut self,
         now: Now,
         broadcast: &Broadcast,
-        senders_max: usize,
+        limits: &Limits,
         mut copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> Batch {
-        let (entries, batch) = self.advance(now, broadcast, senders_max, 0);
+        let (entries, batch) = self.advance(now, broadcast, limits, 0);
         let items = entries.into_iter().map(|entry| match entry {
             Entry::Gap(gap) => Item::Gap(gap),
             Entry::Message(record, slot) => Item::Message(to_message(
@@ -568,7 +573,7 @@ impl Subscription {
         &mut self,
         now: Now,
         broadcast: &'a Broadcast,
-        senders_max: usize,
+        limits: &Limits,
         fill_bytes: usize,
     ) -> (Vec<Entry<'a>>, Batch) {
         let mut entries = Vec::new();
@@ -587,22 +592,31 @@ impl Subscription {
             self.is_drained = self.read_values(&broadcast.store, first, &mut entries);
         } else {
             let store = &broadcast.store;
+            let was_drained = self.is_drained;
             self.find_pending(store);
             self.examine_waiting(store);
             self.verify_positions(now, store);
             // A consumer that stops within a batch must not keep a position of an earlier network.
             if self.skipped.positions().len() == 0 {
+                std::mem::swap(&mut self.skipped, &mut self.postponed.positions);
                 entries = self.merge(now, broadcast, fill_bytes);
                 end = self.take_end(store);
             }
-            self.prune(store, store.ledger.capacity(senders_max));
+            self.prune(store, store.ledger.capacity(limits.ledger_max()));
             let is_waiting = self.replayer.as_ref().is_some_and(|it| it.waiting().next().is_some());
             self.is_drained = self.pending.is_empty() && !is_waiting;
+
+            if was_drained && entries.is_empty() && self.postpone(now.monotonic, store, limits) {
+                return (entries, batch);
+            }
         }
 
         batch.skipped.extend(std::iter::from_fn(|| self.skipped.pop_first()).take(SKIPPED_MAX));
         self.add_read_time(now.wall.0.max(broadcast.stamps.floor), &entries, &mut batch.skipped);
         batch.skipped.extend(end);
+        if !entries.is_empty() || !batch.skipped.is_empty() {
+            self.postponed.on_batch(now.monotonic, &broadcast.store);
+        }
         (entries, batch)
     }
 
@@ -980,10 +994,7 @@ impl Subscription {
 
     /// Whether `topic` passes the subscription's filter.
     fn matches(&self, topic: &str) -> bool {
-        // What follows the subscribed topic in `topic`. Without a filter, every topic is an exact
-        // match.
-        let rest = self.topic.as_ref().map_or(Some(""), |it| topic.strip_prefix(it.as_str()));
-        rest.is_some_and(|rest| self.is_prefix || rest.is_empty())
+        self.filter().unwrap_or(Filter::Prefix("")).matches(topic)
     }
 
     /// Whether a message is history instead of live: it was stored before the subscription began,

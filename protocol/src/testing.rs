@@ -68,7 +68,18 @@ pub fn start(incarnation: Incarnation) -> Start {
 /// Returns a message as a driver saves it, which arrived as soon as it was sent.
 #[must_use]
 pub fn saved_message(id: crate::MessageId, sent_at: crate::Wall, payload: &[u8]) -> Vec<u8> {
-    let (path, annotation) = (&[], &[]);
+    saved_message_on(id, sent_at, "", payload)
+}
+
+/// Like [`saved_message`], with a topic.
+pub fn saved_message_on(
+    id: crate::MessageId,
+    sent_at: crate::Wall,
+    topic: &str,
+    payload: &[u8],
+) -> Vec<u8> {
+    let (path, annotation) =
+        (&[], &crate::datagram::annotation::Annotation { lead_ns: 0, topic }.encode()[..]);
     let rumor =
         Rumor { id, sent_at, relays: 3, repaired: false, hops: 0, path, payload, annotation };
     let mut bytes = Vec::new();

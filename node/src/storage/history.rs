@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_protocol::Wall;
-use gossip_protocol::history::{Run, Runs, unpack};
+use gossip_protocol::history::{BlockTopics, Run, Runs, unpack};
 
 pub(super) use self::bulk::BulkWriter;
 use self::frame::HEADER_BYTES;
@@ -94,6 +94,7 @@ struct Part<'a> {
     end: u64,
     body: &'a [u8],
     runs: Runs,
+    topics: BlockTopics,
 }
 
 #[derive(Debug)]
@@ -268,7 +269,7 @@ impl History {
 
         self.reader.update(id, |index| {
             for part in parts {
-                index.add(offset, &part.runs);
+                index.add(offset, &part.runs, &part.topics);
                 offset += (HEADER_BYTES + part.body.len()) as u32;
             }
             (index.len, index.end) = (offset, *end);
@@ -423,7 +424,8 @@ fn split(mut first: u64, mut packed: &[u8], bytes_max: usize) -> Vec<Part<'_>> {
 
         let body;
         (body, packed) = packed.split_at(len);
-        parts.push(Part { first, end: first + count, body, runs: Runs::of(body) });
+        let (runs, topics) = (Runs::of(body), BlockTopics::of(body));
+        parts.push(Part { first, end: first + count, body, runs, topics });
         first += count;
     }
 }

@@ -27,6 +27,7 @@ mod replay;
 mod runs;
 mod saved;
 mod size;
+mod topics;
 
 pub use block::{Block, pack, unpack};
 pub use lookup::Lookup;
@@ -35,6 +36,7 @@ pub use replay::{LoadError, Segments};
 pub use runs::{Run, Runs};
 pub(crate) use saved::{Predecessor, Saved};
 pub use size::HistorySize;
+pub use topics::BlockTopics;
 
 /// The runs that a history may have for each range that the ledger keeps.
 const RUNS_PER_RANGE: usize = 4;

@@ -11,7 +11,7 @@ use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::{DeliveryStatus, Gap, Stamp};
 use crate::report::{PeerState, Refused};
-use crate::subscription::{Batch, StartAt, Subscription};
+use crate::subscription::{Batch, Lookout, StartAt, Subscription, Wake};
 use crate::time::Now;
 
 impl Node {
@@ -122,8 +122,7 @@ impl Node {
         copy: impl FnMut(Stamp, &[u8]) -> Vec<u8>,
     ) -> Batch {
         subscription.look_for_end(now, &self.broadcast.store, || self.has_all_obtainable());
-        let batch =
-            subscription.read(now, &self.broadcast, self.fx.config.limits.ledger_max(), copy);
+        let batch = subscription.read(now, &self.broadcast, &self.fx.config.limits, copy);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         Batch { connectivity, ..batch }
     }
@@ -133,11 +132,24 @@ impl Node {
     /// items.
     #[doc(hidden)]
     pub fn read_encoded(&self, now: Now, subscription: &mut Subscription) -> (Vec<u8>, Batch) {
-        let senders_max = self.fx.config.limits.ledger_max();
         subscription.look_for_end(now, &self.broadcast.store, || self.has_all_obtainable());
-        let (items, batch) = subscription.read_encoded(now, &self.broadcast, senders_max);
+        let (items, batch) =
+            subscription.read_encoded(now, &self.broadcast, &self.fx.config.limits);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })
+    }
+
+    /// Says which resting subscriptions have to be read, and calls `on_topic` with the topics that it
+    /// names. Not a stable API.
+    #[doc(hidden)]
+    pub fn look_out(
+        &self,
+        now: Now,
+        lookout: &mut Lookout,
+        mut on_topic: impl FnMut(&str),
+    ) -> Wake {
+        let limits = &self.fx.config.limits;
+        lookout.look(now.monotonic, &self.broadcast, limits, self.connectivity(), &mut on_topic)
     }
 
     /// Returns whether the message is stored. Not a stable API.

@@ -5,6 +5,7 @@
 
 use crate::broadcast::Broadcast;
 use crate::broadcast::history::{LoadError, Saved, Segments};
+use crate::config::Limits;
 use crate::datagram::codec::{
     self, put_bytes, put_id, put_u16, put_u64, take_bytes, take_u32, take_u64,
 };
@@ -27,9 +28,9 @@ impl Subscription {
         &mut self,
         now: Now,
         broadcast: &Broadcast,
-        senders_max: usize,
+        limits: &Limits,
     ) -> (Vec<u8>, Batch) {
-        let (entries, batch) = self.advance(now, broadcast, senders_max, FILL_BYTES);
+        let (entries, batch) = self.advance(now, broadcast, limits, FILL_BYTES);
         (self.encode(broadcast, &entries), batch)
     }
 

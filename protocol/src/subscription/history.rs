@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use super::losses::is_value;
 use super::{
-    BATCH_BYTES, Batch, Entry, Merge, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX, StartAt,
-    Subscription, Wait, content,
+    BATCH_BYTES, Batch, Entry, Filter, Merge, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX,
+    StartAt, Subscription, Wait, content,
 };
 use crate::broadcast::Broadcast;
 use crate::broadcast::history::{
@@ -323,13 +323,18 @@ impl<F: FnMut(&Saved<'_>, bool)> Sink for BatchSink<'_, F> {
             || self.scanned_bytes >= SCANNED_BYTES_MAX
     }
 
-    fn skip(&mut self, run: &Run, last: MessageId) -> bool {
-        let is_old = self.subscription.sent_from().is_some_and(|time| time.follows_run(run));
-        if is_old {
+    fn filter(&self) -> Option<Filter<'_>> {
+        self.subscription.filter()
+    }
+
+    fn skip(&mut self, run: &Run, last: MessageId, are_other_topics: bool) -> bool {
+        let is_old = || self.subscription.sent_from().is_some_and(|time| time.follows_run(run));
+        let is_unwanted = are_other_topics || is_old();
+        if is_unwanted {
             // The stamp is that of `last`, or a later one.
             self.set_progress(Progress::Skipped(Position::new(last, Some(run.last_stamp))));
         }
-        is_old
+        is_unwanted
     }
 
     #[inline]

@@ -9,9 +9,9 @@ use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use gossip_protocol::history::{
-    Block, Fetched, HistorySize, LoadError, PageJob, Run, Runs, Segments, unpack,
+    Block, BlockTopics, Fetched, HistorySize, LoadError, PageJob, Run, Runs, Segments, unpack,
 };
-use gossip_protocol::{MessageId, Node, Now};
+use gossip_protocol::{Filter, MessageId, Node, Now};
 
 use super::disk::Disk;
 use super::nanos;
@@ -35,6 +35,7 @@ struct Segment {
     /// The packed messages of each write. A damaged block is empty.
     blocks: Vec<Vec<u8>>,
     index: Runs,
+    topics: Vec<BlockTopics>,
     bytes: usize,
 }
 
@@ -285,6 +286,7 @@ impl History {
         let segment =
             self.segments.entry(number).or_insert(Segment { is_fetched, ..Segment::default() });
         segment.index.extend(runs.moved_to(segment.blocks.len() as u64));
+        segment.topics.push(BlockTopics::of(block));
         segment.blocks.push(block.to_vec());
         segment.bytes += block.len();
 
@@ -333,6 +335,10 @@ impl History {
 impl Segments for History {
     fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError> {
         Ok(self.segments.get(&segment).ok_or(LoadError::Dropped)?.index.find(id))
+    }
+
+    fn may_match(&self, segment: u64, block: u64, filter: Filter<'_>) -> bool {
+        self.segments.get(&segment).is_none_or(|it| it.topics[block as usize].may_match(filter))
     }
 
     fn load(&self, segment: u64, block: u64) -> Result<Block, LoadError> {

@@ -11,8 +11,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use gossip_protocol::{
-    Cursor, Event, Gap, Item, Message, MessageId, Node, Now, Origin, Position, StartAt,
-    Subscription, Topic, Wall,
+    Cursor, Event, Gap, Item, Lookout, Message, MessageId, Node, Now, Origin, Position, StartAt,
+    Subscription, Topic, Wake, Wall,
 };
 
 use super::allowances::{self, Allowance, EXTENDED_GAP_TIMEOUTS, GAP_TIMEOUTS, STALL_MIN, Tally};
@@ -47,6 +47,9 @@ pub(super) struct Reading<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Subscriber {
     subscription: Option<Subscription>,
+    /// Says whether a driver would have let it rest. It is read anyway, to check that.
+    lookout: Lookout,
+    may_rest: bool,
     /// The last id of each sender that was read, skipped or inside a gap.
     positions: BTreeMap<Origin, Position>,
     /// The last sequence number reached for each sender that the node has since forgotten.
@@ -132,6 +135,8 @@ struct Delay {
 impl Subscriber {
     pub(super) fn unsubscribe(&mut self) {
         self.subscription = None;
+        self.lookout = Lookout::default();
+        self.may_rest = false;
         self.on_stalled();
     }
 
@@ -293,6 +298,7 @@ impl Subscriber {
     ) -> Result<(), String> {
         let Reading { filter, keeps_items, sent, tally, .. } = reading;
         self.reading_since.get_or_insert(at);
+        let would_rest = filter.is_some_and(|topic| self.would_rest(node, now, topic));
 
         loop {
             let subscription = self.subscription.get_or_insert_with(|| {
@@ -320,7 +326,11 @@ impl Subscriber {
                 _ if self.has_replayed => return Ok(()),
                 _ => node.read(now, subscription),
             };
+            if let Some(item) = batch.items.first().filter(|_| would_rest) {
+                return Err(format!("would have rested instead of reading {}", describe(item)));
+            }
             if batch.is_empty() && !subscription.is_replaying() {
+                self.may_rest = subscription.resting_filter().is_some();
                 return Ok(());
             }
 
@@ -363,6 +373,13 @@ impl Subscriber {
                 self.items.extend(batch.items);
             }
         }
+    }
+
+    /// Returns whether a driver would leave the subscription unread in this step.
+    fn would_rest(&mut self, node: &Node, now: Now, topic: &Topic) -> bool {
+        let mut is_named = false;
+        let wake = node.look_out(now, &mut self.lookout, |name| is_named |= name == topic.as_str());
+        std::mem::take(&mut self.may_rest) && wake == Wake::Named && !is_named
     }
 
     /// Tells the node of a replay that has ended. Returns false if there was none.

@@ -1,13 +1,14 @@
 //! The index of a segment: which *block* has each message. A block is the frames that are read at once.
 //!
-//! A sealed segment has its index in a file of two frames. The first is a summary, which is all that a start
-//! reads. The file is never synced, because [`Index::scan`] rebuilds it.
+//! A sealed segment has its index in a file of three frames: a summary, which is all that a start reads, the
+//! blocks with their runs, and the topics of each block. Release 0.3.0 neither writes nor reads the third. The file
+//! is never synced, because [`Index::scan`] rebuilds it.
 
 use std::io;
 use std::ops::Range;
 
-use gossip_protocol::codec;
-use gossip_protocol::history::{Runs, unpack};
+use gossip_protocol::history::{BlockTopics, Runs, unpack};
+use gossip_protocol::{Filter, codec};
 
 use super::SegmentId;
 use super::frame::{self, Frame, HEADER_BYTES, Header};
@@ -15,11 +16,15 @@ use crate::storage::volume::{Mode, Volume};
 
 /// A block, and a frame, ends with the message that reaches this size.
 pub(super) const BLOCK_BYTES: usize = 256 << 10;
+/// What a run takes in memory.
+const RUN_BYTES: usize = 130;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     /// The offset of each block.
     blocks: Vec<u32>,
+    /// The topics of each block. It is empty if the file had none.
+    topics: Vec<BlockTopics>,
     /// Their places are blocks.
     pub(super) runs: Runs,
     /// The offset after the last frame.
@@ -85,7 +90,8 @@ impl Scan {
     pub(super) fn index(&self, bytes: &[u8]) -> Index {
         let mut index = Index::default();
         for Frame { header, body } in &self.frames {
-            index.add(header.offset, &Runs::of(&bytes[body.clone()]));
+            let body = &bytes[body.clone()];
+            index.add(header.offset, &Runs::of(body), &BlockTopics::of(body));
         }
         Index { len: self.len, end: self.end, ..index }
     }
@@ -98,12 +104,26 @@ impl Index {
         Ok(Scan::of(segment, &bytes).index(&bytes))
     }
 
-    /// Adds the runs of the frame at `offset`.
-    pub(super) fn add(&mut self, offset: u32, runs: &Runs) {
+    /// Adds the frame at `offset`.
+    pub(super) fn add(&mut self, offset: u32, runs: &Runs, topics: &BlockTopics) {
         if self.blocks.last().is_none_or(|start| (offset - start) as usize >= BLOCK_BYTES) {
             self.blocks.push(offset);
+            self.topics.push(BlockTopics::default());
         }
-        self.runs.extend(runs.moved_to(self.blocks.len() as u64 - 1));
+
+        let block = self.blocks.len() - 1;
+        self.runs.extend(runs.moved_to(block as u64));
+        self.topics[block].add(topics);
+    }
+
+    pub(super) fn may_match(&self, block: u64, filter: Filter<'_>) -> bool {
+        self.topics.get(block as usize).is_none_or(|topics| topics.may_match(filter))
+    }
+
+    /// Returns about how much memory it takes.
+    pub(super) fn bytes(&self) -> usize {
+        self.runs.iter().count() * RUN_BYTES
+            + self.topics.iter().map(BlockTopics::bytes).sum::<usize>()
     }
 
     pub(super) fn block(&self, number: u64) -> Option<Range<u32>> {
@@ -120,8 +140,11 @@ impl Index {
     /// Writes the index file, and returns its length.
     pub(super) fn save(&self, volume: &dyn Volume, segment: SegmentId) -> io::Result<u64> {
         let details = [codec::encode(&self.blocks), self.runs.encode()].concat();
+        let mut topics = Vec::new();
+        self.topics.iter().for_each(|block| codec::encode_into(block, &mut topics));
+
         let mut bytes = Vec::new();
-        for body in [self.summary(segment).runs.encode(), details] {
+        for body in [self.summary(segment).runs.encode(), details, topics] {
             let header = Header { offset: bytes.len() as u32, synced: self.len, first: self.end };
             bytes.extend(header.encode(segment, &body));
             bytes.extend(body);
@@ -137,11 +160,27 @@ impl Index {
     pub(super) fn load(volume: &dyn Volume, segment: SegmentId) -> Option<Self> {
         let bytes =
             volume.open(&segment.index_name(), Mode::Read).ok()?.read(0, usize::MAX).ok()?;
-        let Frame { header, body } = frame::intact(segment, 0, &bytes).nth(1)?;
+        let mut frames = frame::intact(segment, 0, &bytes);
+        let (summary, Frame { header, body }) = (frames.next()?, frames.next()?);
+        if summary.header.offset > 0 || header.offset as usize != summary.body.end {
+            return None;
+        }
+
         let (blocks, used) = codec::decode_prefix(&bytes[body.clone()]).ok()?;
         let runs = Runs::decode(&bytes[body][used..])?;
-        Some(Self { blocks, runs, len: header.synced, end: header.first })
+        let topics = frames.next().map_or(Some(Vec::new()), |it| decode_topics(&bytes[it.body]))?;
+        Some(Self { blocks, topics, runs, len: header.synced, end: header.first })
     }
+}
+
+fn decode_topics(mut bytes: &[u8]) -> Option<Vec<BlockTopics>> {
+    let mut blocks = Vec::new();
+    while !bytes.is_empty() {
+        let (topics, used) = codec::decode_prefix(bytes).ok()?;
+        blocks.push(topics);
+        bytes = &bytes[used..];
+    }
+    Some(blocks)
 }
 
 impl Summary {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex};
 
-use gossip_protocol::MessageId;
 use gossip_protocol::history::{Block, LoadError, Run, Segments};
+use gossip_protocol::{Filter, MessageId};
 use rustix::io::Errno;
 
 use super::index::Index;
@@ -13,8 +13,8 @@ use super::{SegmentId, frame};
 use crate::storage::volume::{Mode, Volume};
 use crate::sync::lock;
 
-/// The indexes of sealed segments stay in memory up to this many runs, of about 130 bytes.
-const CACHED_RUNS_MAX: usize = 100_000;
+/// The indexes of sealed segments stay in memory up to this size.
+const CACHED_BYTES_MAX: usize = 16 << 20;
 
 /// A handle for reading a node's history.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub(crate) struct HistoryReader {
 struct Indexes {
     /// Every segment, with its index if that is in memory.
     segments: BTreeMap<SegmentId, Option<Index>>,
-    /// The sealed ones among those, oldest first, with their number of runs.
+    /// The sealed ones among those, oldest first, with their sizes.
     cached: VecDeque<(SegmentId, usize)>,
 }
 
@@ -35,13 +35,13 @@ impl Indexes {
     /// Lets a segment's index leave memory once others need the room.
     fn release(&mut self, segment: SegmentId) {
         let Some(Some(index)) = self.segments.get(&segment) else { return };
-        let runs = index.runs.iter().count();
-        while self.cached.iter().map(|(_, runs)| runs).sum::<usize>() + runs > CACHED_RUNS_MAX
+        let bytes = index.bytes();
+        while self.cached.iter().map(|(_, bytes)| bytes).sum::<usize>() + bytes > CACHED_BYTES_MAX
             && let Some((oldest, _)) = self.cached.pop_front()
         {
             self.segments.entry(oldest).and_modify(|index| *index = None);
         }
-        self.cached.push_back((segment, runs));
+        self.cached.push_back((segment, bytes));
     }
 }
 
@@ -115,6 +115,11 @@ impl HistoryReader {
 impl Segments for HistoryReader {
     fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError> {
         self.with_index(SegmentId(segment), |index| index.runs.find(id))
+    }
+
+    fn may_match(&self, segment: u64, block: u64, filter: Filter<'_>) -> bool {
+        // Loading the block reports any error.
+        self.with_index(SegmentId(segment), |index| index.may_match(block, filter)).unwrap_or(true)
     }
 
     fn load(&self, segment: u64, block: u64) -> Result<Block, LoadError> {

@@ -5,9 +5,9 @@ mod volume;
 use std::assert_matches;
 use std::ops::Range;
 
-use gossip_protocol::MessageId;
 use gossip_protocol::history::{LoadError, Segments, pack};
-use gossip_protocol::testing::{block_messages, saved_message};
+use gossip_protocol::testing::{block_messages, saved_message, saved_message_on};
+use gossip_protocol::{Filter, MessageId};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
@@ -202,6 +202,36 @@ fn a_segment_that_was_cut_short_is_noticed() {
             assert!(changes.runs.iter().flat_map(Run::ids).eq((0..left).map(id)));
             assert_eq!(changes.end, 4);
         }
+    }
+}
+
+#[test]
+fn the_index_rules_out_blocks_by_topic_unless_release_0_3_wrote_it() {
+    let volume = Memory::default();
+    let (mut history, _) = open(&volume, 0, 1 << 30).unwrap();
+    for (index, topic) in (0..).zip(["logs", "orders/eu", "logs"]) {
+        let mut packed = Vec::new();
+        let message = saved_message_on(id(index), Wall(0), topic, &vec![1; BLOCK_BYTES]);
+        pack(&mut packed, |to| to.extend(message));
+        history.append(index, &packed).unwrap();
+    }
+    let segment = history.last.unwrap();
+    let matches = |history: &History| {
+        [0, 1, 2].map(|block| history.reader().may_match(segment.0, block, Filter::Prefix("ord")))
+    };
+    assert_eq!(matches(&history), [false, true, false]);
+
+    history.close().unwrap();
+    let index = volume.files()[&segment.index_name()].clone();
+    let two_frames = frame::intact(segment, 0, &index).nth(1).unwrap().body.end;
+    for (index_bytes, expected) in
+        [(index.len(), [false, true, false]), (two_frames, [true; 3]), (0, [false, true, false])]
+    {
+        let mut files = volume.files();
+        files.get_mut(&segment.index_name()).unwrap().truncate(index_bytes);
+        let (history, _) = open(&Memory::with(files), 3, 1 << 30).unwrap();
+        assert_eq!(matches(&history), expected, "{index_bytes}");
+        assert!(history.reader().find(segment.0, id(2)).unwrap().is_some());
     }
 }
 

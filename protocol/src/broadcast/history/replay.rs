@@ -13,6 +13,7 @@ use std::collections::BinaryHeap;
 use super::{Block, Run, Saved};
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
+use crate::subscription::Filter;
 use crate::time::Wall;
 
 const CACHE_BYTES: usize = 4 << 20;
@@ -25,6 +26,10 @@ pub trait Segments: std::fmt::Debug {
     ///
     /// See [`LoadError`].
     fn find(&self, segment: u64, id: MessageId) -> Result<Option<Run>, LoadError>;
+
+    /// Returns [`BlockTopics::may_match`](super::BlockTopics::may_match) for a block, or true if its
+    /// topics are unknown.
+    fn may_match(&self, segment: u64, block: u64, filter: Filter<'_>) -> bool;
 
     /// Reads a block.
     ///
@@ -49,8 +54,12 @@ pub enum LoadError {
 pub(crate) trait Sink {
     fn is_full(&self) -> bool;
 
+    /// Returns the topics that it wants, unless that is all.
+    fn filter(&self) -> Option<Filter<'_>>;
+
     /// Offers to pass over the `run`'s messages up to `last` unread, and returns whether it does.
-    fn skip(&mut self, run: &Run, last: MessageId) -> bool;
+    /// None of them passes the filter if they `are_other_topics`.
+    fn skip(&mut self, run: &Run, last: MessageId, are_other_topics: bool) -> bool;
 
     /// `bytes` is the encoding of the message.
     fn take(&mut self, message: &Saved<'_>, bytes: &[u8]) -> Taken;
@@ -91,6 +100,8 @@ pub(crate) struct Lead {
     then: Option<u64>,
     /// The run of the segment's index that has the next message, once it is known.
     run: Option<Run>,
+    /// Whether that run is known to have nothing for the sink's filter.
+    has_other_topics: bool,
     /// Whether earlier messages have expired. The lead only follows those to their end, so that they
     /// become one gap.
     has_expired: bool,
@@ -98,7 +109,15 @@ pub(crate) struct Lead {
 
 impl Lead {
     pub(super) fn new(ids: IdRange, segment: u64, stamp: u64, then: Option<u64>) -> Self {
-        Self { ids: Some(ids), segment, stamp, then, run: None, has_expired: false }
+        Self {
+            ids: Some(ids),
+            segment,
+            stamp,
+            then,
+            run: None,
+            has_other_topics: false,
+            has_expired: false,
+        }
     }
 
     fn block(&self) -> Option<(u64, u64)> {
@@ -190,11 +209,11 @@ impl Replay {
         sink: &mut impl Sink,
     ) -> Result<(), LoadError> {
         let lead = &mut self.leads[index];
-        let Some(run) = lead.run else { return self.locate(index, ids, segments) };
+        let Some(run) = lead.run else { return self.locate(index, ids, segments, sink.filter()) };
         let in_run = run.ids.common_with(ids).unwrap_or(ids);
 
         let last = MessageId { sequence: in_run.first + in_run.more, ..ids.first_id() };
-        if !lead.has_expired && sink.skip(&run, last) {
+        if !lead.has_expired && sink.skip(&run, last, lead.has_other_topics) {
             lead.advance(in_run.more + 1);
             self.requeue(index);
             return Ok(());
@@ -227,12 +246,15 @@ impl Replay {
         index: usize,
         ids: IdRange,
         segments: &dyn Segments,
+        filter: Option<Filter<'_>>,
     ) -> Result<(), LoadError> {
         let lead = &mut self.leads[index];
         match segments.find(lead.segment, ids.first_id()) {
             Ok(Some(run)) if run.ids.first <= ids.first => {
                 lead.stamp = lead.stamp.max(run.first_stamp);
                 lead.run = Some(run);
+                lead.has_other_topics =
+                    filter.is_some_and(|it| !segments.may_match(lead.segment, run.place, it));
                 self.requeue(index);
             }
             Ok(next) => {
@@ -275,7 +297,7 @@ impl Replay {
 
             lead.stamp = lead.stamp.max(message.rumor.stamp());
             if message.born() < expiry {
-                if lead.has_expired || !sink.skip(&Run::of(&message, bytes.len()), id) {
+                if lead.has_expired || !sink.skip(&Run::of(&message, bytes.len()), id, false) {
                     end = Stop::Expired;
                     break;
                 }

@@ -19,6 +19,7 @@ use crate::datagram::history::{
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
 use crate::ids::{Incarnation, MessageId, NodeId, Origin};
+use crate::subscription::Filter;
 use crate::time::{Monotonic, Wall};
 
 /// The most streams that have not ended. A further member gets no answer, and asks again.
@@ -78,7 +79,11 @@ impl Sink for Page {
         self.bytes.len() >= PAGE_BYTES
     }
 
-    fn skip(&mut self, _: &Run, _: MessageId) -> bool {
+    fn filter(&self) -> Option<Filter<'_>> {
+        None
+    }
+
+    fn skip(&mut self, _: &Run, _: MessageId, _: bool) -> bool {
         false
     }
 
