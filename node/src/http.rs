@@ -20,12 +20,14 @@ use crate::runtime::clock;
 pub use budget::{Body, Budget};
 use connection::{Connection, Head};
 pub use response::Response;
+pub use side_door::{Sent, SideDoor};
 use slots::{Slot, Slots};
 
 mod budget;
 mod client;
 mod connection;
 mod response;
+mod side_door;
 mod slots;
 
 /// How many connections may wait for a slot, if the system allows that many.

@@ -187,6 +187,7 @@ pub mod http;
 mod key;
 #[cfg(any(feature = "control", feature = "metrics"))]
 mod listener;
+mod outlet;
 mod payload_pool;
 mod payloads;
 mod raw_batch;
@@ -232,12 +233,14 @@ pub use handle::serving::Lifetime;
 pub use key::shown_key_path;
 pub use key::{read_keys, read_keys_from};
 #[doc(hidden)]
+pub use outlet::{Offered, Outlet};
+#[doc(hidden)]
 pub use payload_pool::{PayloadPool, SharedPayload, SharedPayloads};
 #[doc(hidden)]
 pub use payloads::Payloads;
 pub use reader::Reader;
 #[doc(hidden)]
-pub use requester::{HANG_UP_INTERVAL, Requester};
+pub use requester::{HANG_UP_INTERVAL, Requester, hang_up_interval};
 #[doc(hidden)]
 pub use retained::SeenValues;
 pub use runtime::shutdown::ShutdownError;

@@ -14,8 +14,8 @@ use gossip_protocol::{MessageId, Stamp};
 use crate::spool_files::Extent;
 use crate::sync::lock;
 
-/// Shorter payloads are copied for each reader.
-const SHARED_BYTES_MIN: usize = 512;
+/// Shorter payloads are copied for each reader, which costs less than sharing them.
+const SHARED_BYTES_MIN: usize = 16 << 10;
 /// The limit is enforced whenever this much has been copied.
 const SWEEP_BYTES: usize = 4 << 20;
 /// The most readers that have blocks of the history in memory.

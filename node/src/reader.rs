@@ -11,9 +11,10 @@ use std::task::{Poll, Waker};
 use std::thread;
 use std::time::Duration;
 
-use crossbeam_channel::{Sender, bounded};
+use crossbeam_channel::bounded;
 use gossip_protocol::{Batch, Connectivity, Item};
 
+use crate::outlet::Outlet;
 use crate::payload_pool::SharedPayloads;
 use crate::runtime::caller::Caller;
 use crate::runtime::clock;
@@ -21,7 +22,7 @@ use crate::runtime::command_queue::Unanswered;
 use crate::runtime::readers::{Remote, StoreReader, Watched};
 use crate::spool::{self, Log, MEMORY_BYTES_MAX, Spool, Writer};
 use crate::spool_files::{Files, Share};
-use crate::sync::lock;
+use crate::sync::{lock, receive};
 
 /// How often the thread of a silent subscription checks whether it is still needed.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -88,6 +89,8 @@ impl Reader {
     /// Returns the next items, or an empty batch after `timeout` at the latest. Returns `None` once
     /// the node has stopped and everything that it stored has been read, or after the reader's
     /// [end](crate::Handle::reader_until).
+    ///
+    /// While only other topics arrive, their [positions](Batch::skipped) come about once a second.
     pub fn read(&mut self, timeout: Duration) -> Option<Batch> {
         self.read_shared(timeout).map(|(batch, _)| batch)
     }
@@ -111,14 +114,23 @@ impl Reader {
         Some((batch, shared))
     }
 
+    /// Returns whether the next read has its batch already. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_loaded(&self) -> bool {
+        !self.has_ended && lock(&self.slot.0).as_ref().is_some_and(|it| it.store.has_loaded())
+    }
+
     /// Like [`Reader::read_shared`]. Once nothing is spooled, the loop may put lone items into `outlet`,
-    /// until this returns a batch that has items.
-    pub(crate) fn read_beside(
+    /// until this returns a batch that has items. Not a stable API.
+    #[doc(hidden)]
+    pub fn read_beside(
         &mut self,
         mut timeout: Duration,
-        outlet: Option<&Sender<Item>>,
+        outlet: Option<&Arc<dyn Outlet>>,
     ) -> Option<(Batch, SharedPayloads)> {
-        self.remote.set_handled(self.returned.saturating_sub(outlet.map_or(0, Sender::len) as u64));
+        let unhandled = outlet.map_or(0, |outlet| outlet.backlog());
+        self.remote.set_handled(self.returned.saturating_sub(unhandled as u64));
         loop {
             let mut slot = lock(&self.slot.0);
             let (mut batch, shared) = if let Some(spooled) = self.spool.take_shared(None) {
@@ -129,7 +141,7 @@ impl Reader {
             } else {
                 drop(slot);
                 let began = clock::monotonic();
-                if self.spool.ready().recv_timeout(timeout).is_err() {
+                if receive(self.spool.ready(), timeout).is_err() {
                     return Some(Default::default());
                 }
                 timeout = timeout.saturating_sub(clock::monotonic().since(began));

@@ -17,3 +17,10 @@ pub trait Requester: Send + Sync {
     /// never blocks.
     fn may_have_left(&self, has_waited: bool) -> bool;
 }
+
+/// Returns how often a reader that has been connected for `age` checks its client. Hundreds of them may be idle, but
+/// one that is soon abandoned must not keep its connection for long. Not a stable API.
+#[must_use]
+pub fn hang_up_interval(age: Duration) -> Duration {
+    age.clamp(HANG_UP_INTERVAL, 8 * HANG_UP_INTERVAL)
+}

@@ -17,9 +17,11 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounde
 use gossip_protocol::Item;
 use gossip_protocol::members::Event;
 
+use crate::outlet::Outlet;
 use crate::reader::Reader;
 use crate::runtime::command_queue::CommandQueue;
 use crate::runtime::members::MemberReader;
+use crate::sync::receive;
 
 /// The capacity of the channel: two batches. With less, a batch takes several thread switches, and
 /// on a busy machine the subscription falls behind the node.
@@ -104,8 +106,9 @@ fn forward_members(
 /// Moves items from `reader` to the channel, until the node stops or the subscription is dropped.
 fn forward(mut reader: Reader, items: &Sender<Item>, alive: &Receiver<Infallible>) {
     let mut queued = Queued::default();
+    let outlet: Arc<dyn Outlet> = Arc::new(items.clone());
     while queued.wait_for_room(items, alive)
-        && let Some((batch, _)) = reader.read_beside(IDLE_CHECK_INTERVAL, Some(items))
+        && let Some((batch, _)) = reader.read_beside(IDLE_CHECK_INTERVAL, Some(&outlet))
     {
         for item in batch.items {
             queued.push(&item);
@@ -165,6 +168,6 @@ impl<T> Iterator for Subscription<T> {
     type Item = T;
 
     fn next(&mut self) -> Option<T> {
-        self.items.recv().ok()
+        receive(&self.items, Duration::MAX).ok()
     }
 }

@@ -34,6 +34,10 @@ pub(super) const CLUSTER_VERSION: u32 = 12;
 pub const EXCERPT_BYTES_MAX: usize = SHORT_BYTES_MAX;
 /// The longest timeout of a survey. A longer one is reduced to this.
 pub(super) const SURVEY_TIMEOUT_MAX: Duration = Duration::from_secs(600);
+/// How long a read waits for a subscription's next items before it answers with none.
+pub(super) const READ_WAIT: Duration = Duration::from_millis(500);
+/// The longest such wait, if the client [allows it](FollowOptions::is_patient).
+const PATIENT_READ_WAIT: Duration = Duration::from_millis(4_500);
 /// The interval between keep-alives while a survey runs.
 pub(super) const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -295,6 +299,17 @@ pub struct FollowOptions {
     pub reports_unknown: bool,
     /// Where the subscription ends.
     pub end: Option<gossip_protocol::EndAt>,
+    /// Whether a read may stay unanswered for seconds, because the client has nothing to do
+    /// between items.
+    pub is_patient: bool,
+}
+
+impl FollowOptions {
+    /// Returns how long a read may stay unanswered at a healthy node.
+    #[must_use]
+    pub fn read_wait(&self) -> Duration {
+        if self.is_patient { PATIENT_READ_WAIT } else { READ_WAIT }
+    }
 }
 
 /// What a node offers its followers.

@@ -67,6 +67,7 @@ impl Handle {
         let mut store =
             queue.block(|caller| StoreReader::new(caller, queue, topic, start, since))?;
         store.pool = Some(Arc::clone(pool));
+        store.report_skips_rarely();
         if is_prefix {
             store.match_prefix();
         }

@@ -55,12 +55,12 @@ impl Response<'_> {
         request.connection.client.write_head(&[head.as_bytes(), body].concat())
     }
 
-    fn send(&self, bytes: &[u8]) -> io::Result<()> {
+    pub(super) fn send(&self, bytes: &[u8]) -> io::Result<()> {
         let mut stream = &self.request.connection.client.stream;
         if self.request.method == "HEAD" { Ok(()) } else { stream.write_all(bytes) }
     }
 
-    fn is_chunked(&self) -> bool {
+    pub(super) fn is_chunked(&self) -> bool {
         self.request.version >= Version::HTTP_11
     }
 }
@@ -82,11 +82,16 @@ impl Write for Response<'_> {
             self.request.connection.client.on_body_begun(*padding);
         }
         if self.is_chunked() && !self.buffer.is_empty() {
-            self.buffer.splice(..0, format!("{:x}\r\n", self.buffer.len()).into_bytes());
-            self.buffer.extend_from_slice(b"\r\n");
+            frame_chunk(&mut self.buffer);
         }
         self.send(&self.buffer)?;
         self.buffer.clear();
         Ok(())
     }
+}
+
+/// Turns a part of a body into a chunk.
+pub(super) fn frame_chunk(bytes: &mut Vec<u8>) {
+    bytes.splice(..0, format!("{:x}\r\n", bytes.len()).into_bytes());
+    bytes.extend_from_slice(b"\r\n");
 }

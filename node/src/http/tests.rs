@@ -304,3 +304,35 @@ fn slow_body_keeps_its_turn() {
 fn trickling_body_loses_its_turn() {
     assert_eq!(statuses_at_pace(1), ["200", "408"]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn writes_through_a_side_door_arrive_whole_and_in_order() {
+    let limits = Limits { connections_max: 1, head_bytes_max: 1_000, stack_bytes: 128 << 10 };
+    let (report, reports) = bounded(1);
+    let respond = move |mut request: Request| {
+        let door = SideDoor::default();
+        let mut response = request.response("200 OK", &[]);
+        assert_eq!(door.write(b"closed".into()), Sent::Nothing);
+
+        // The client does not read yet, so no socket takes all of this.
+        let write = || [&b"a"[..], &vec![b'b'; 32 << 20], b"c"].map(|it| door.write(it.into()));
+        response.wait_beside(&door, || report.send(write()))?.0.unwrap();
+        response.write_all(b"d")?;
+        response.finish()
+    };
+    let server =
+        Server::spawn("test", TcpListener::bind("127.0.0.1:0").unwrap(), limits, respond).unwrap();
+
+    let mut stream = TcpStream::connect(server.addr()).unwrap();
+    stream.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+    assert_eq!(
+        reports.recv_timeout(Duration::from_secs(60)),
+        Ok([Sent::All, Sent::Part, Sent::Nothing])
+    );
+
+    let mut text = String::new();
+    stream.read_to_string(&mut text).unwrap();
+    let body = format!("1\r\na\r\n2000000\r\n{}\r\n1\r\nd\r\n0\r\n\r\n", "b".repeat(32 << 20));
+    assert!(text.split_once("\r\n\r\n").unwrap().1 == body);
+}

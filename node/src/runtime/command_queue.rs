@@ -18,7 +18,7 @@ use super::Runtime;
 use super::send_queue::SendQueue;
 use super::socket::SEND_FLAGS;
 use crate::addresses::canonical;
-use crate::sync::lock;
+use crate::sync::{lock, receive};
 
 /// How long a caller waits for the socket loop.
 pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -156,19 +156,25 @@ impl CommandQueue {
     }
 
     /// Waits for a reply for about `timeout`, not counting time in which the process is suspended.
-    pub(crate) fn wait<T>(
+    pub(crate) fn wait<T>(&self, answer: &Receiver<T>, timeout: Duration) -> Result<T, Unanswered> {
+        self.wait_in_steps(answer, timeout, STOP_CHECK_INTERVAL)
+    }
+
+    /// Like [`CommandQueue::wait`]. A caller that is answered even by a loop that stops can take long steps.
+    pub(crate) fn wait_in_steps<T>(
         &self,
         answer: &Receiver<T>,
         mut timeout: Duration,
+        step: Duration,
     ) -> Result<T, Unanswered> {
         // Wait in short steps and count each as its nominal length, so that a suspension uses up
         // only one step.
         loop {
-            let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { STOP_CHECK_INTERVAL };
+            let step = if self.has_waiting() { WAKE_RETRY_INTERVAL } else { step };
             let was_stopped = self.is_stopped();
             // A stopped loop sends nothing more, but it may have replied before it stopped.
             let wait = if was_stopped { Duration::ZERO } else { step.min(timeout) };
-            match answer.recv_timeout(wait) {
+            match receive(answer, wait) {
                 Ok(reply) => return Ok(reply),
                 Err(RecvTimeoutError::Disconnected) => return Err(Unanswered::Closed),
                 Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),

@@ -4,8 +4,10 @@
 //! [`StoreReader`] therefore lends its subscription to the loop, and the loop returns it with a batch as
 //! soon as there is something to read. Nothing is queued for a reader that does not ask.
 //!
-//! A reader that would only forward the items to a channel lends that too, as an *outlet*. The loop puts
-//! a lone item straight into an empty outlet and keeps the loan, so the reader's thread sleeps on.
+//! A reader that would only forward the items lends their destination too, as an [`Outlet`]. The loop puts
+//! a lone item straight into it and keeps the loan, so the reader's thread sleeps on.
+//!
+//! A loan that waits for its topic [rests](resting), and costs the loop nothing for other messages.
 //!
 //! Messages that are only on disk do not pass the loop: the reader [replays](replay) them itself.
 
@@ -19,13 +21,14 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::{
-    Batch, EndAt, Item, Monotonic, Node, Now, StartAt, Subscription, Topic, Wall,
+    Batch, EndAt, Monotonic, Node, Now, Position, StartAt, Subscription, Topic, Wall,
 };
 
 use super::caller::Caller;
 use super::clock;
 use super::command_queue::{ANSWER_TIMEOUT, CommandQueue, Unanswered};
 use crate::backlog::{Backlog, Unhandled};
+use crate::outlet::{Offered, Outlet};
 use crate::payload_pool::{PayloadPool, SharedPayloads};
 use crate::raw_batch::RawBatch;
 use crate::retained::SeenValues;
@@ -34,6 +37,7 @@ use crate::sync::lock;
 
 mod lag;
 mod replay;
+mod resting;
 
 #[cfg(feature = "control")]
 pub use lag::FollowerStatus;
@@ -41,6 +45,7 @@ use lag::Progress;
 #[cfg(feature = "storage")]
 pub(super) use replay::pause_for_disk;
 use replay::{Disk, History};
+use resting::Resting;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does
 /// not wait for a catch-up that cannot happen.
@@ -61,6 +66,9 @@ const FURTHER_BYTES_MAX: usize = 8 << 20;
 const SERVED_BYTES_MAX: usize = 1 << 20;
 /// What a batch that skips messages counts as, because it does not say how many.
 const SKIPPING_BATCH_MESSAGES: usize = 512;
+/// How often other topics wake a reader, to move its cursor. The longer time is for one that saves none meanwhile.
+const SKIP_INTERVAL: Duration = Duration::from_secs(1);
+const RARE_SKIP_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A subscription that is read straight from the store.
 #[derive(Debug)]
@@ -101,6 +109,7 @@ pub(crate) struct StoreReader {
 #[derive(Debug, Default)]
 struct Signals {
     reports_connectivity: AtomicBool,
+    has_rested: AtomicBool,
     /// The task that waits for the loan's return.
     waker: Mutex<Option<Waker>>,
     progress: Mutex<Progress>,
@@ -121,6 +130,10 @@ impl Remote {
     /// See [`Reader::report_connectivity`](crate::Reader::report_connectivity).
     pub(crate) fn report_connectivity(&self) {
         self.signals.reports_connectivity.store(true, Ordering::Release);
+        if self.signals.has_rested.load(Ordering::Acquire) {
+            // A node that is overloaded reads all subscriptions within a second anyway.
+            let _ = self.queue.submit(|runtime| runtime.readers.wake_all());
+        }
         self.queue.wake();
     }
 
@@ -169,7 +182,7 @@ struct Loan {
     raw: RawBatch,
     further: VecDeque<RawBatch>,
     served_end: Option<u64>,
-    outlet: Option<Sender<Item>>,
+    outlet: Option<Arc<dyn Outlet>>,
     return_to: Sender<Returned>,
     reader: Weak<Signals>,
 }
@@ -191,16 +204,42 @@ impl Loan {
 
     /// Moves a lone item to the outlet, and reads what follows it.
     fn pass_lone_item(&mut self, now: Now, node: &Node) {
-        let items = &mut self.raw.batch.items;
-        if items.len() == 1
-            && let Some(outlet) = self.outlet.as_ref().filter(|outlet| outlet.is_empty())
-            && let Some(item) = items.pop()
-        {
-            match outlet.try_send(item) {
-                Ok(()) => self.raw = self.read(now, node),
-                Err(refused) => items.push(refused.into_inner()),
-            }
+        let RawBatch { batch, shared, .. } = &mut self.raw;
+        let is_lone = batch.items.len() == 1 && batch.connectivity.is_none() && shared.is_empty();
+        let Some(outlet) = self.outlet.as_ref().filter(|_| is_lone) else { return };
+
+        let item = batch.items.remove(0);
+        let position = Position::after(&item);
+        match outlet.offer(item) {
+            Offered::Taken => self.raw = self.read(now, node),
+            // A batch that is not empty wakes the reader.
+            Offered::Begun => batch.skipped.insert(0, position),
+            Offered::Refused(item) => batch.items.push(item),
         }
+    }
+
+    /// Reads what there is for the reader, and returns whether that still has to wait.
+    fn serve(&mut self, now: Now, node: &mut Node, reader: &Signals, last_turn_end: u64) -> bool {
+        if reader.reports_connectivity.load(Ordering::Acquire) {
+            self.subscription.report_connectivity();
+        }
+
+        node.on_replayed(&mut self.subscription);
+        self.raw = self.read(now, node);
+        self.pass_lone_item(now, node);
+
+        // What is unknown goes with the first batch, and would not hold for it after further ones.
+        let end = node.stored().end;
+        let served_end = self.served_end.replace(end).unwrap_or(last_turn_end);
+        if !self.reports_unknown {
+            self.keep_pace(now, node, end.saturating_sub(served_end) as usize);
+        }
+
+        node.count_losses(&mut self.subscription);
+        if self.reports_unknown {
+            self.raw.batch.unknown = node.unknown_values(&mut self.subscription);
+        }
+        self.raw.is_empty() && !self.subscription.is_replaying()
     }
 
     /// Reads on after the first batch, if `arrived` messages were stored since the reader's last one.
@@ -264,6 +303,7 @@ impl StoreReader {
             runtime.readers.followers.push(follower);
             let is_from_now = start == StartAt::Now;
             let mut subscription = runtime.node.subscribe(topic, start);
+            subscription.postpone_skips(SKIP_INTERVAL);
 
             // The uptime is read second, so that a delay between the two readings moves the cutoff
             // back and skips fewer messages.
@@ -317,6 +357,16 @@ impl StoreReader {
         self.subscription.iter_mut().for_each(|subscription| subscription.end_at(end));
     }
 
+    /// Says that its consumer saves no cursor while it waits. Call it before the first read.
+    pub(crate) fn report_skips_rarely(&mut self) {
+        self.subscription.iter_mut().for_each(|it| it.postpone_skips(RARE_SKIP_INTERVAL));
+    }
+
+    /// Whether the next read returns a batch that has been loaded already.
+    pub(crate) fn has_loaded(&self) -> bool {
+        !self.further.is_empty()
+    }
+
     /// Says that it serves only one request, and so neither spools nor counts as a follower.
     pub(crate) fn make_brief(&mut self) {
         self.spool = None;
@@ -346,7 +396,7 @@ impl StoreReader {
     pub(crate) fn read(
         &mut self,
         timeout: Duration,
-        outlet: Option<&Sender<Item>>,
+        outlet: Option<&Arc<dyn Outlet>>,
     ) -> Option<(Batch, SharedPayloads)> {
         // Retained values have to pass the filter.
         let outlet = outlet.filter(|_| self.seen.is_none());
@@ -410,7 +460,7 @@ impl StoreReader {
     }
 
     /// Takes the subscription, unless it is lent already.
-    fn lend(&mut self, format: ItemFormat, outlet: Option<&Sender<Item>>) -> Option<Loan> {
+    fn lend(&mut self, format: ItemFormat, outlet: Option<&Arc<dyn Outlet>>) -> Option<Loan> {
         let subscription = self.subscription.take()?;
         let return_to = self.return_to.clone();
         let reader = Arc::downgrade(&self.signals);
@@ -438,7 +488,7 @@ impl StoreReader {
         &mut self,
         timeout: Duration,
         format: ItemFormat,
-        outlet: Option<&Sender<Item>>,
+        outlet: Option<&Arc<dyn Outlet>>,
     ) -> Option<RawBatch> {
         if let Some(batch) = self.take_start().filter(|batch| !batch.is_empty()) {
             return Some(batch.into());
@@ -458,7 +508,7 @@ impl StoreReader {
                 }
             }
 
-            let returned = match self.queue.wait(&self.returned, left) {
+            let returned = match self.queue.wait_in_steps(&self.returned, left, left) {
                 Ok(returned) => returned,
                 // The timeout has passed. The subscription stays lent for the next call.
                 Err(Unanswered::Busy) => return Some(RawBatch::default()),
@@ -499,6 +549,7 @@ impl StoreReader {
 pub(crate) struct Readers {
     /// The lent subscriptions, whose readers are waiting for a batch.
     loans: Vec<Loan>,
+    resting: Resting,
     pub(crate) spool: spool::Options,
     pub(crate) history: Option<History>,
     followers: Vec<Weak<Signals>>,
@@ -517,14 +568,20 @@ impl Readers {
         self.watched.push(follower);
     }
 
-    /// Returns when a waiting subscription must be read, to notice its end.
+    /// Returns when a waiting subscription must be read next.
     pub(super) fn deadline(&self) -> Option<Monotonic> {
-        self.loans.iter().filter_map(|loan| loan.subscription.deadline()).min()
+        let ends = self.loans.iter().filter_map(|loan| loan.subscription.deadline());
+        ends.chain(self.resting.deadline()).min()
+    }
+
+    fn wake_all(&mut self) {
+        self.resting.wake_all(&mut self.loans);
     }
 
     /// Checks the watched followers, if that is due.
     fn check_watched(&mut self, now: Monotonic, node: &Node) {
-        if self.watched.is_empty() {
+        let are_all_waiting = self.loans.len() + self.resting.len() >= self.followers.len();
+        if self.watched.is_empty() || are_all_waiting {
             return;
         }
 
@@ -543,36 +600,19 @@ impl Readers {
         // This comes first, because a reader that has just been answered would seem busy.
         self.check_watched(now.monotonic, node);
 
-        let end = node.stored().end;
-        let last_turn_end = std::mem::replace(&mut self.served_end, end);
+        let last_turn_end = std::mem::replace(&mut self.served_end, node.stored().end);
+        self.resting.wake(now, node, &mut self.loans);
+
+        // Dropping a loan delivers its batch.
         self.loans.retain_mut(|loan| {
             let Some(reader) = loan.reader.upgrade() else { return false };
-            if reader.reports_connectivity.load(Ordering::Acquire) {
-                loan.subscription.report_connectivity();
-            }
-
-            node.on_replayed(&mut loan.subscription);
-            loan.raw = loan.read(now, node);
-            loan.pass_lone_item(now, node);
-
-            // What is unknown goes with the first batch, and would not hold for it after further ones.
-            let served_end = loan.served_end.replace(end).unwrap_or(last_turn_end);
-            if !loan.reports_unknown {
-                loan.keep_pace(now, node, end.saturating_sub(served_end) as usize);
-            }
-
-            node.count_losses(&mut loan.subscription);
-            if loan.reports_unknown {
-                loan.raw.batch.unknown = node.unknown_values(&mut loan.subscription);
-            }
-
-            // Keep the loan while its reader still waits. Dropping it delivers the batch.
-            let is_waiting = loan.raw.is_empty() && !loan.subscription.is_replaying();
+            let is_waiting = loan.serve(now, node, &reader, last_turn_end);
             if !is_waiting {
                 loan.note_progress(node);
             }
             is_waiting
         });
+        self.resting.admit(now, node, &mut self.loans);
         self.report_lag(now, node);
     }
 }
@@ -580,7 +620,7 @@ impl Readers {
 #[cfg(test)]
 mod tests {
     use gossip_protocol::testing::start;
-    use gossip_protocol::{Config, Key, NodeId};
+    use gossip_protocol::{Config, Item, Key, NodeId};
 
     use super::*;
 
@@ -594,7 +634,7 @@ mod tests {
     fn lend(
         readers: &mut Readers,
         node: &mut Node,
-        outlet: Option<Sender<Item>>,
+        outlet: Option<Arc<dyn Outlet>>,
     ) -> (Arc<Signals>, Receiver<Returned>) {
         let signals = Arc::default();
         let (return_to, returned) = bounded(1);
@@ -617,7 +657,7 @@ mod tests {
     fn lone_item_goes_to_the_outlet_only_while_that_is_empty() {
         let (mut readers, mut node) = (Readers::default(), node());
         let (outlet, items) = bounded(8);
-        let (_signals, returned) = lend(&mut readers, &mut node, Some(outlet));
+        let (_signals, returned) = lend(&mut readers, &mut node, Some(Arc::new(outlet)));
         let mut send = |payload: &[u8]| {
             node.send_anyway(NOW, payload, 1).unwrap();
             readers.serve(END_OF_TIME, &mut node);
@@ -670,5 +710,65 @@ mod tests {
 
         let Returned { raw, further, .. } = returned.try_recv().unwrap();
         assert_eq!(further.iter().chain([&raw]).map(RawBatch::item_count).sum::<usize>(), 2_000);
+    }
+
+    /// Lends a subscription to a topic or prefix, and lets it come to rest.
+    fn rest(
+        readers: &mut Readers,
+        node: &mut Node,
+        topic: &str,
+    ) -> (Arc<Signals>, Receiver<Returned>) {
+        let lent = lend(readers, node, None);
+        let mut subscription =
+            node.subscribe(topic.trim_end_matches('*').parse().ok(), StartAt::Now);
+        if topic.ends_with('*') {
+            subscription.match_prefix();
+        }
+        subscription.postpone_skips(SKIP_INTERVAL);
+        node.read(at(0), &mut subscription);
+
+        readers.loans[0].subscription = subscription;
+        readers.serve(at(0), node);
+        assert!(readers.loans.is_empty() && lent.1.is_empty());
+        lent
+    }
+
+    fn at(millis: u64) -> Now {
+        Now { monotonic: Monotonic(millis * 1_000_000), wall: Wall((millis + 1) * 1_000_000) }
+    }
+
+    #[test]
+    fn message_wakes_only_the_readers_of_its_topic_and_the_others_skip_it_later() {
+        let (mut readers, mut node) = (Readers::default(), node());
+        let lent = ["a/b", "a/*", "a", "a/c*"].map(|topic| rest(&mut readers, &mut node, topic));
+
+        let id = node.send_anyway_on(at(1), &"a/b".parse().unwrap(), b"x", 1).unwrap();
+        readers.serve(at(1), &mut node);
+        let items = |(_, returned): &(_, Receiver<Returned>)| {
+            returned.try_recv().ok().map(|returned| returned.raw.batch.items.len())
+        };
+        assert_eq!(lent.each_ref().map(items), [Some(1), Some(1), None, None]);
+
+        let due = readers.deadline().unwrap();
+        readers.serve(Now { monotonic: due, ..at(1) }, &mut node);
+        for (_, returned) in &lent[2..] {
+            assert_eq!(returned.try_recv().unwrap().raw.batch.skipped[0].id, id);
+        }
+    }
+
+    #[test]
+    fn resting_reader_gets_no_gap_for_what_a_small_store_evicts() {
+        let mut config = Config::new(NodeId(1), start(1), Key([1; 32]), 1);
+        config.limits_mut().messages_max = 40;
+        let (mut readers, mut node) = (Readers::default(), Node::new(&config, NOW));
+        let (_signals, returned) = rest(&mut readers, &mut node, "a");
+
+        let mut sent = 0;
+        while returned.is_empty() {
+            node.send_anyway(at(1), b"x", 1).unwrap();
+            readers.serve(at(1), &mut node);
+            sent += 1;
+        }
+        assert!(sent < 10 && returned.try_recv().unwrap().raw.batch.items.is_empty());
     }
 }

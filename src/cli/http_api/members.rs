@@ -4,6 +4,7 @@
 //! `ready`, `peer_count` and the times are null.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::time::Duration;
 
 use gossip_node::http::Request;

@@ -9,6 +9,8 @@ use gossip_protocol::Item;
 
 use crate::cli::render::{escape, item};
 
+/// Room for the fields of a line, apart from its payload.
+const LINE_BYTES: usize = 512;
 /// A multiple of three, so that only the last piece of Base64 has padding.
 const PIECE_BYTES: usize = 6 << 10;
 /// A piece of text goes on to the end of its last character.
@@ -34,8 +36,9 @@ pub(super) fn write_item(
     write(to, line(item).trim_ascii_end(), payload_of(item, shared))
 }
 
-fn line(item: &Item) -> Vec<u8> {
-    let mut line = Vec::with_capacity(1_000);
+pub(super) fn line(item: &Item) -> Vec<u8> {
+    let payload_bytes = if let Item::Message(message) = item { message.payload.len() } else { 0 };
+    let mut line = Vec::with_capacity(LINE_BYTES + payload_bytes + payload_bytes / 4);
     item::push_json(&mut line, item.into());
     line
 }

@@ -7,12 +7,16 @@
 //! A listing of values waits for any that is unknown. It fails with 503 at the timeout, or at once if
 //! such a value exceeds the node's limits.
 
+use std::io::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
-use gossip_node::http::Request;
+use gossip_node::http::{Request, Sent, SideDoor};
 use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
-use gossip_node::{Error, HANG_UP_INTERVAL, Lifetime, Reader};
-use gossip_protocol::{Connectivity, Cursor, StartAt};
+use gossip_node::{
+    Error, HANG_UP_INTERVAL, Lifetime, Offered, Outlet, Reader, SharedPayloads, hang_up_interval,
+};
+use gossip_protocol::{Connectivity, Cursor, Item, StartAt};
 use schemars::JsonSchema;
 use serde_json::json;
 
@@ -50,6 +54,20 @@ struct Selection {
     since: Option<Since>,
     /// The connectivity that the client knows.
     caught_up: Option<bool>,
+}
+
+/// Lets the node's loop write a lone item to a stream, which saves a switch of threads.
+#[derive(Debug, Default)]
+struct StreamOutlet(SideDoor);
+
+impl Outlet for StreamOutlet {
+    fn offer(&self, item: Item) -> Offered {
+        match self.0.write(pieces::line(&item)) {
+            Sent::All => Offered::Taken,
+            Sent::Part => Offered::Begun,
+            Sent::Nothing => Offered::Refused(item),
+        }
+    }
 }
 
 fn reader(
@@ -100,15 +118,19 @@ pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<
         return until::stream(request, query.timeout, reader);
     }
 
+    let stream = Arc::new(StreamOutlet::default());
+    let outlet: Arc<dyn Outlet> = stream.clone();
     Reply::stream(request, query.timeout, |to, wait| {
-        let (batch, shared) = reader.read_shared(wait).ok_or(Error::Stopped)?;
+        let (read, has_written) =
+            to.wait_beside(&stream.0, || reader.read_beside(wait, Some(&outlet)))?;
+        let (batch, shared) = read.ok_or(Error::Stopped)?;
         for item in &batch.items {
             pieces::write_line(to, item, &shared)?;
         }
         if let Some(state) = batch.connectivity {
             to.write_all(connectivity_line(state == Connectivity::CaughtUp).as_bytes())?;
         }
-        Ok(!batch.items.is_empty() || batch.connectivity.is_some())
+        Ok(has_written || !batch.items.is_empty() || batch.connectivity.is_some())
     })
 }
 
@@ -130,21 +152,29 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     let began = clock::monotonic();
     let deadline = began + timeout.max(READ_TIME_MIN);
     let left = || deadline.since(clock::monotonic());
-    let (items, shared, change, is_at_end) = loop {
-        let (batch, shared) =
-            reader.read_shared(left().min(HANG_UP_INTERVAL)).ok_or(Error::Stopped)?;
+    let (mut items, mut shared) = (Vec::new(), SharedPayloads::new());
+    let (change, is_at_end) = loop {
+        let wait = left().min(hang_up_interval(clock::monotonic().since(began)));
+        let (batch, payloads) = reader.read_shared(wait).ok_or(Error::Stopped)?;
         batch.items.iter().for_each(|item| cursor.advance(item));
         let is_at_end = batch.is_last();
         cursor.extend(batch.skipped);
+        items.extend(batch.items);
+        shared.extend(payloads);
 
+        // The next request could not use what this one has loaded.
         let state = batch.connectivity.map(|state| state == Connectivity::CaughtUp);
         let change = state.filter(|_| state != caught_up);
-        let has_news = !batch.items.is_empty() || change.is_some() || is_at_end;
+        if change.is_none() && reader.has_loaded() {
+            continue;
+        }
+
+        let has_news = !items.is_empty() || change.is_some() || is_at_end;
         // The check may take time, which a read that can be answered at once must not lose.
         let has_left =
             || began + HANG_UP_INTERVAL <= clock::monotonic() && request.client().has_left();
         if has_news || left().is_zero() || has_left() {
-            break (batch.items, shared, change, is_at_end);
+            break (change, is_at_end);
         }
     };
     drop(reader);

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use gossip_node::HANG_UP_INTERVAL;
-use gossip_node::http::Request;
+use gossip_node::hang_up_interval;
+use gossip_node::http::{Request, Response};
 use gossip_node::runtime::clock;
 use gossip_protocol::{Refused, RetainError, members};
 
@@ -55,7 +55,7 @@ impl Reply {
     pub(super) fn stream(
         request: &mut Request,
         timeout: Option<Duration>,
-        mut write: impl FnMut(&mut dyn Write, Duration) -> Result<bool, Refusal>,
+        mut write: impl FnMut(&mut Response<'_>, Duration) -> Result<bool, Refusal>,
     ) -> Result<Self, Refusal> {
         let client = request.client();
         let has_body = request.method != "HEAD";
@@ -63,10 +63,13 @@ impl Reply {
         let mut response = request.response(OK, STREAM_HEADERS);
         response.flush()?;
 
-        let mut written_at = clock::monotonic();
-        let end = written_at + timeout.unwrap_or(Duration::MAX);
+        let began = clock::monotonic();
+        let mut written_at = began;
+        let end = began + timeout.unwrap_or(Duration::MAX);
         while has_body && clock::monotonic() < end {
-            if write(&mut response, end.since(clock::monotonic()).min(HANG_UP_INTERVAL))? {
+            let now = clock::monotonic();
+            let due = timeout.map_or(written_at + HEARTBEAT, |_| end);
+            if write(&mut response, due.since(now).min(hang_up_interval(now.since(began))))? {
                 written_at = clock::monotonic();
             } else if client.has_left() {
                 break;

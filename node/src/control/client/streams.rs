@@ -15,7 +15,7 @@ use crate::backlog::Unhandled;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
 use crate::control::wire::{
-    BATCH, Call, Excerpt, FollowOptions, FollowSupport, Reply, Request, Response, names,
+    BATCH, Call, Excerpt, FollowOptions, FollowSupport, READ_WAIT, Reply, Request, Response, names,
 };
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 use crate::framed_batch::FramedBatch;
@@ -68,7 +68,7 @@ impl Client {
             return Err(Error::Outdated(self.connection.addr));
         }
 
-        self.connection.raise_timeout(STEP_TIMEOUT_MIN)?;
+        self.connection.raise_timeout(STEP_TIMEOUT_MIN + options.read_wait() - READ_WAIT)?;
         // No position at all means `StartAt::Memory`.
         let from_start = || vec![Position::of_sent_from(Wall(0))];
         let positions: Vec<Position> = match start {
@@ -139,7 +139,7 @@ impl Follower {
         (!socket.has_buffered()).then(|| socket.as_fd())
     }
 
-    /// Returns the next items. The batch is empty if nothing arrived within half a second.
+    /// Returns the next items. The batch is empty if nothing arrived within [`FollowOptions::read_wait`].
     pub fn read(&mut self) -> Result<Batch, Error> {
         self.read_framed().map(FramedBatch::into_batch)
     }

@@ -9,16 +9,16 @@ use gossip_protocol::codec;
 use super::SUBSCRIBER_TIMEOUT;
 use crate::control::channel::Channel;
 use crate::control::fields::Fields;
-use crate::control::wire::{BATCH, Call, Excerpt, FollowOptions, Reply, Response, names};
+use crate::control::wire::{
+    BATCH, Call, Excerpt, FollowOptions, READ_WAIT, Reply, Response, names,
+};
 use crate::control::{RESPONSE_BYTES_MAX, frame};
 use crate::raw_batch::RawBatch;
 use crate::runtime::readers::{ItemFormat, StoreReader};
-use crate::runtime::{Events, Notification};
+use crate::runtime::{Events, Notification, clock};
 
 /// How long the consumer of a subscription may stall before it is disconnected.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_hours(30 * 24);
-/// How long a read waits for a subscription's next items before it answers with none.
-const READ_WAIT: Duration = Duration::from_millis(500);
 
 /// The interval between keep-alives on an idle subscription.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
@@ -45,6 +45,9 @@ pub(super) fn follow(
     if let Some(end) = options.end {
         reader.end_at(end);
     }
+    if options.is_patient {
+        reader.report_skips_rarely();
+    }
     if options.reports_connectivity {
         reader.remote().report_connectivity();
     }
@@ -54,10 +57,13 @@ pub(super) fn follow(
 
     // The first batch does not wait, because the client needs it to save its position.
     let mut start = reader.take_start().map(RawBatch::from);
+    let began = clock::monotonic();
     loop {
         match frame::read(stream)? {
             Call::Read => {
-                let read = || reader.read_raw(READ_WAIT, ItemFormat::Encoded, None);
+                // Only an answer shows that the client has gone, and a brief one must not linger.
+                let wait = clock::monotonic().since(began).clamp(READ_WAIT, options.read_wait());
+                let read = || reader.read_raw(wait, ItemFormat::Encoded, None);
                 let Some(batch) = start.take().or_else(read) else { return Ok(()) };
                 write_batch(stream, batch)?;
             }

@@ -3,12 +3,14 @@
 use std::io;
 use std::sync::Weak;
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use gossip_protocol::history::Fetched;
 
 use crate::runtime::command_queue::CommandQueue;
 use crate::storage::{Batch, Changes, DataDir, StorageError};
+use crate::sync::receive;
 
 /// A larger buffer is freed after its write.
 const BUFFER_BYTES_MAX: usize = 2 * super::BATCH_BYTES;
@@ -36,7 +38,7 @@ impl Worker {
         let (batches, to_write) = bounded(1);
         let (written, results) = bounded(1);
         let run = move || {
-            for (batch, fetched) in to_write {
+            while let Ok((batch, fetched)) = receive(&to_write, Duration::MAX) {
                 if written.send(write(&mut directory, batch, fetched)).is_ok()
                     && let Some(queue) = queue.upgrade()
                 {

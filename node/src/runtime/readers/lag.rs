@@ -14,8 +14,10 @@ use super::{Readers, Signals};
 use crate::backlog::Unhandled;
 use crate::sync::lock;
 
-/// The node's statistics on followers are at most this old.
-const REPORT_INTERVAL: Duration = Duration::from_millis(50);
+/// The node's statistics on followers are as old as this time for each follower, within these bounds.
+const REPORT_INTERVAL_EACH: Duration = Duration::from_millis(5);
+const REPORT_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const REPORT_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// A follower that is connected to a node. Not a stable API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,8 +79,13 @@ impl Signals {
 impl Readers {
     /// Returns the followers, in the order in which they connected.
     pub(crate) fn followers(&mut self, now: Now, node: &Node) -> Vec<FollowerStatus> {
-        self.loans.iter().for_each(|loan| loan.note_progress(node));
+        self.loans.iter().chain(self.resting.iter()).for_each(|loan| loan.note_progress(node));
         self.followers.retain(|signals| signals.strong_count() > 0);
+        // The loan of a follower that has gone must not make another one seem to wait.
+        if self.resting.iter().any(|loan| loan.reader.strong_count() == 0) {
+            self.wake_all();
+        }
+
         let followers = self.followers.iter().filter_map(|signals| signals.upgrade());
         let followers = followers.filter(|signals| !signals.is_brief.load(Ordering::Relaxed));
         followers.map(|signals| signals.status(now, node)).collect()
@@ -90,7 +97,8 @@ impl Readers {
             return;
         }
 
-        self.report_at = now.monotonic + REPORT_INTERVAL;
+        let interval = REPORT_INTERVAL_EACH * self.followers.len() as u32;
+        self.report_at = now.monotonic + interval.clamp(REPORT_INTERVAL_MIN, REPORT_INTERVAL_MAX);
         let followers = self.followers(now, node);
         node.report_followers(FollowerLag {
             followers: followers.len() as u64,

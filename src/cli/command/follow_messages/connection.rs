@@ -59,6 +59,11 @@ impl Connection {
         self.follower.as_ref().is_ok_and(|follower| follower.support().has_history)
     }
 
+    /// Returns how long a healthy node may take to answer.
+    pub(super) fn read_wait(&self) -> Duration {
+        self.target.options().read_wait()
+    }
+
     pub(super) fn is_lost(&self) -> bool {
         self.follower.is_err()
     }
@@ -126,14 +131,23 @@ impl Target {
     }
 
     fn subscribe(&self, record: &Record, node: NodeId) -> Result<Follower, Error> {
-        let client = record.client(node)?;
+        let follower = record.client(node)?.follow(
+            self.args.topics.start().cloned(),
+            &self.start,
+            self.options(),
+        );
+        follower.map_err(|error| Error::no_answer(node, &error))
+    }
+
+    fn options(&self) -> FollowOptions {
         let mut options = FollowOptions::default();
         options.since = self.since;
         options.end = self.args.until;
         options.reports_connectivity = self.args.connectivity;
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
-        let follower = client.follow(self.args.topics.start().cloned(), &self.start, options);
-        follower.map_err(|error| Error::no_answer(node, &error))
+        // Without a cursor to save or a lost node to report, an idle command need not wake.
+        options.is_patient = self.args.cursor.is_none() && !self.args.connectivity;
+        options
     }
 }

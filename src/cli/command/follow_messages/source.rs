@@ -22,9 +22,8 @@ use crate::cli::{Error, Global, output};
 
 /// The longest that the connection stays in the slot.
 const TAKE_OVER_DELAY: Duration = Duration::from_millis(10);
-/// How long the consumer waits for an answer, before it leaves that to the thread. A healthy node
-/// answers within half of this.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// How long the consumer waits for an answer that is late, before it leaves that to the thread.
+const LATE_ANSWER_WAIT: Duration = Duration::from_millis(500);
 /// The node ends a batch at this many items, or before a message that would exceed twice these bytes.
 const FULL_ITEMS: usize = 512;
 const FULL_BYTES: usize = 512 << 10;
@@ -178,15 +177,16 @@ impl Messages {
 
 /// Returns `None` if the connection is lost, the node is slow or the command should stop.
 fn read_directly(connection: &mut Connection, stop: &Stop) -> Option<FramedBatch> {
-    let socket = connection.ask_ahead();
-    let has_answer = socket.is_none_or(|socket| stop.await_readable(socket, ANSWER_WAIT));
+    let wait = connection.read_wait() + LATE_ANSWER_WAIT;
+    let has_answer = connection.ask_ahead().is_none_or(|socket| stop.await_readable(socket, wait));
     has_answer.then(|| connection.read()).flatten()
 }
 
 /// Whether the node may have had more to read.
 fn may_be_full(framed: &FramedBatch) -> bool {
     let batch = framed.without_payloads();
-    !batch.skipped.is_empty()
+    // The node skips in no time, so other topics keep it ahead only of a consumer that has items to handle.
+    (!batch.skipped.is_empty() && !batch.items.is_empty())
         || batch.items.len() >= FULL_ITEMS
         || framed.items().map(|item| item.payload.len()).sum::<usize>() >= FULL_BYTES
 }
