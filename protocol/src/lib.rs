@@ -263,6 +263,6 @@ pub use {
         MessagePage, MessageQuery, Mixing, PathInfo, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Sent,
         What, Which,
     },
-    subscription::{Filter, Lookout, UnknownValues, Wake},
+    subscription::{Dated, Filter, Lookout, UnknownValues, Wake},
     time::duration::{ParseDurationError, parse_duration},
 };

@@ -64,6 +64,9 @@ pub enum Refused {
     /// network. Keep the message and retry after each datagram and tick.
     #[error("the send window is closed")]
     Full,
+    /// The topic begins with [`Topic::RESERVED_PREFIX`](crate::Topic::RESERVED_PREFIX).
+    #[error("the topics that begin with {} are reserved", crate::Topic::RESERVED_PREFIX)]
+    ReservedTopic,
 }
 
 /// Selects the messages that a [`MessageQuery`] returns.

@@ -25,6 +25,7 @@ use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Duration;
 
 pub use cursor::{Cursor, Position};
+pub use dates::Dated;
 use end::End;
 pub use end::EndAt;
 use history::Replayer;
@@ -47,6 +48,7 @@ use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
 use crate::time::{Now, Wall};
 
 mod cursor;
+mod dates;
 mod end;
 mod history;
 mod losses;

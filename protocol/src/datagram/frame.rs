@@ -495,9 +495,14 @@ impl<'a> Rumor<'a> {
         (!topic.is_empty() && Topic::check(topic).is_ok()).then_some((topic, value))
     }
 
-    /// Returns the payload as reports show it. That of a marker is empty, as in a subscription.
+    /// Returns the payload as reports show it. That of a marker is empty, as in a subscription. So is that of a
+    /// consumer's value, and listings leave out both.
     pub(crate) fn shown_payload(&self) -> &'a [u8] {
-        self.retained().map_or(self.payload, |(_, value)| value)
+        match self.retained() {
+            Some((topic, _)) if crate::ids::topic::is_reserved(topic) => &[],
+            Some((_, value)) => value,
+            None => self.payload,
+        }
     }
 
     /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in

@@ -28,6 +28,16 @@ impl Topic {
     /// The maximum length in bytes.
     pub const BYTES_MAX: usize = 255;
 
+    /// The topics that begin with this hold the state of named consumers. Only a filter that begins with
+    /// it too selects them, and the `gossip` program and library refuse to send on them.
+    pub const RESERVED_PREFIX: &str = "$consumer/";
+
+    /// Returns whether it begins with [`Topic::RESERVED_PREFIX`].
+    #[must_use]
+    pub fn is_reserved(&self) -> bool {
+        is_reserved(&self.0)
+    }
+
     /// Returns the topic as text.
     #[must_use]
     pub fn as_str(&self) -> &str {
@@ -54,6 +64,11 @@ impl Topic {
     pub(crate) fn from_checked(text: &str) -> Self {
         Self(text.to_owned())
     }
+}
+
+#[inline]
+pub(crate) fn is_reserved(topic: &str) -> bool {
+    topic.starts_with(Topic::RESERVED_PREFIX)
 }
 
 impl TryFrom<String> for Topic {

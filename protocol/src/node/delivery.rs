@@ -11,7 +11,7 @@ use crate::ids::topic::Topic;
 use crate::ids::{MessageId, NodeId};
 use crate::report::delivery::{DeliveryStatus, Gap, Stamp};
 use crate::report::{PeerState, Refused};
-use crate::subscription::{Batch, Lookout, StartAt, Subscription, Wake};
+use crate::subscription::{Batch, Dated, Lookout, StartAt, Subscription, Wake};
 use crate::time::Now;
 
 impl Node {
@@ -137,6 +137,22 @@ impl Node {
             subscription.read_encoded(now, &self.broadcast, &self.fx.config.limits);
         let connectivity = subscription.take_change(&self.broadcast, || self.connectivity());
         (items, Batch { connectivity, ..batch })
+    }
+
+    /// Like [`Node::read`], with only the ids and dates of the items, apart from the batch. Not a stable API.
+    #[doc(hidden)]
+    pub fn read_dates(&self, now: Now, subscription: &mut Subscription) -> (Vec<Dated>, Batch) {
+        subscription.read_dates(now, &self.broadcast, &self.fx.config.limits)
+    }
+
+    /// Iterates over the messages that are known to exist with the node and sequence number of `id`, in any
+    /// incarnation. Not a stable API.
+    #[doc(hidden)]
+    pub fn namesakes(&self, id: MessageId) -> impl Iterator<Item = MessageId> {
+        let senders = self.broadcast.store.ledger.entries();
+        let matching = senders
+            .filter(move |(origin, it)| origin.node == id.origin.node && id.sequence <= it.highest);
+        matching.map(move |(origin, _)| MessageId { origin, ..id })
     }
 
     /// Says which resting subscriptions have to be read, and calls `on_topic` with the topics that it

@@ -55,6 +55,12 @@ impl Node {
         is_held
     }
 
+    /// Returns whether a further message could evict one that only this node has. Not a stable API.
+    #[doc(hidden)]
+    pub fn is_held_for_only_copies(&mut self) -> bool {
+        self.hold_for_only_copies()
+    }
+
     pub(super) fn holds_for_only_copies(&self) -> bool {
         self.fx.counters.senders_held_for_only_copies > 0
     }

@@ -18,7 +18,7 @@ use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 use crate::report::Refused;
 use crate::report::delivery::{Message, RetainError, Stamp};
-use crate::subscription::{Subscription, UnknownValues, to_message};
+use crate::subscription::{Filter, Subscription, UnknownValues, to_message};
 use crate::time::Now;
 
 impl Node {
@@ -72,9 +72,17 @@ impl Node {
         let store = &self.broadcast.store;
         let replayed = true;
         let slots = store.values_by_topic(prefix, after.map_or("", Topic::as_str));
-        slots.filter_map(move |slot| {
-            Some(to_message(&store.at(slot)?.as_saved(), replayed, &mut copy))
-        })
+        let values = slots.filter_map(move |slot| Some(store.at(slot)?.as_saved()));
+        let selected =
+            values.filter(move |value| Filter::Prefix(prefix).matches(value.rumor.topic()));
+        selected.map(move |value| to_message(&value, replayed, &mut copy))
+    }
+
+    /// Returns whether any [reserved](Topic::RESERVED_PREFIX) topic has a value. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_reserved_values(&self) -> bool {
+        self.broadcast.store.values_by_topic(Topic::RESERVED_PREFIX, "").next().is_some()
     }
 
     /// Iterates over the topics that begin with `prefix` and whose current value this node lacks,
@@ -86,7 +94,7 @@ impl Node {
     pub fn unknown_retained<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = Topic> {
         let store = &self.broadcast.store;
         let mut topics: Vec<_> =
-            store.unknown_topics().filter(|topic| topic.starts_with(prefix)).collect();
+            store.unknown_topics().filter(|topic| Filter::Prefix(prefix).matches(topic)).collect();
         topics.sort_unstable();
         let unnamed = store.may_have_dropped(None).then_some("").into_iter();
         unnamed.chain(topics).map(Topic::from_checked)

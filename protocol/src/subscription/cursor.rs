@@ -123,9 +123,52 @@ impl Cursor {
         self.positions.is_empty() && self.read_time.is_none()
     }
 
-    /// Whether it is at this message or after it.
-    pub(super) fn has_passed(&self, id: MessageId) -> bool {
+    /// Returns whether it is at this message or after it. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_passed(&self, id: MessageId) -> bool {
         self.get(id.origin).is_some_and(|position| id <= position.id)
+    }
+
+    /// Iterates over the positions, and then those that carry its times. Not a stable API.
+    #[doc(hidden)]
+    pub fn entries(&self) -> impl Iterator<Item = Position> {
+        let read_time = self.read_time.map(Position::of_read_time);
+        self.positions().chain(read_time).chain(self.sent_from.map(Position::of_sent_from))
+    }
+
+    /// Like `extend`, but no sender and no read time moves back. Not a stable API.
+    #[doc(hidden)]
+    pub fn merge(&mut self, positions: impl IntoIterator<Item = Position>) {
+        for position in positions {
+            if position.id.sequence == 0 && !position.is_read_time() || self.is_behind(position) {
+                self.extend([position]);
+            }
+        }
+    }
+
+    /// Returns what [`Cursor::merge`] would take from this cursor into `earlier`. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changes_since(&self, earlier: &Self) -> Vec<Position> {
+        self.entries().filter(|position| earlier.is_behind(*position)).collect()
+    }
+
+    /// Returns how many ids it has passed, and `other` has not. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ids_beyond(&self, other: &Self) -> u64 {
+        let passed_there = |id: MessageId| other.get(id.origin).map_or(0, |it| it.id.sequence);
+        let ids = self.positions().map(|it| it.id.sequence.saturating_sub(passed_there(it.id)));
+        ids.fold(0, u64::saturating_add)
+    }
+
+    fn is_behind(&self, position: Position) -> bool {
+        match position.id {
+            READ_TIME_ID => self.read_time < position.stamp_time,
+            SENT_FROM_ID => self.sent_from != position.stamp_time.map(Wall),
+            id => !self.has_passed(id),
+        }
     }
 
     pub(super) fn get(&self, origin: Origin) -> Option<Position> {
@@ -173,8 +216,6 @@ impl From<Vec<Position>> for Cursor {
 
 impl From<Cursor> for Vec<Position> {
     fn from(cursor: Cursor) -> Self {
-        let read_time = cursor.read_time.map(Position::of_read_time);
-        let sent_from = cursor.sent_from.map(Position::of_sent_from);
-        cursor.positions.into_values().chain(read_time).chain(sent_from).collect()
+        cursor.entries().collect()
     }
 }

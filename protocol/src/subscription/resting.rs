@@ -14,6 +14,7 @@ use crate::broadcast::Broadcast;
 use crate::broadcast::store::{Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::MessageId;
+use crate::ids::topic::is_reserved;
 use crate::report::delivery::Connectivity;
 use crate::time::Monotonic;
 
@@ -28,7 +29,7 @@ const BEHIND_DIVISOR: u64 = 16;
 pub enum Filter<'a> {
     /// Only this one.
     Topic(&'a str),
-    /// Those that begin with this.
+    /// Those that begin with this, apart from [reserved](crate::Topic::RESERVED_PREFIX) ones.
     Prefix(&'a str),
 }
 
@@ -39,7 +40,9 @@ impl Filter<'_> {
     pub fn matches(self, topic: &str) -> bool {
         match self {
             Self::Topic(wanted) => topic == wanted,
-            Self::Prefix(prefix) => topic.starts_with(prefix),
+            Self::Prefix(prefix) => {
+                topic.starts_with(prefix) && (!is_reserved(topic) || is_reserved(prefix))
+            }
         }
     }
 }
