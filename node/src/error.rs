@@ -3,6 +3,7 @@
 use gossip_protocol::{MessageId, ParseTopicError, Refused, RetainError, members};
 use serde::{Deserialize, Serialize};
 
+use crate::consumers::ConsumerError;
 use crate::runtime::command_queue::Unanswered;
 use crate::runtime::shutdown::format_ids;
 
@@ -63,6 +64,9 @@ pub enum Error {
     /// A reader cannot have this end, for the given reason.
     #[error("{0}")]
     InvalidEnd(&'static str),
+    /// A named consumer, a worker or a change was refused.
+    #[error(transparent)]
+    Consumer(#[from] ConsumerError),
     /// The client of a server hung up while its send waited.
     #[doc(hidden)]
     #[error("the client has hung up")]

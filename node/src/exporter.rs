@@ -8,6 +8,7 @@ use std::net::{SocketAddr, TcpListener};
 
 use gossip_protocol::{Node, NodeId};
 
+use crate::error::Error;
 use crate::handle::Handle;
 use crate::http::{Limits, Request, Server};
 use crate::listener::STACK_BYTES;
@@ -59,9 +60,13 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
-                let read = self.node.inspect(|node| (node.member_info().node, node.statistics()));
-                read.map(|(node, statistics)| {
-                    (OK, text::text(node, &statistics) + &(self.further_series)(node))
+                let read = self.node.queue().call(|runtime| {
+                    let consumers = runtime.last_consumer_lags();
+                    (runtime.node.member_info().node, runtime.node.statistics(), consumers)
+                });
+                read.map_err(Error::from).map(|(node, statistics, consumers)| {
+                    let series = text::text(node, &statistics) + &text::consumers(node, &consumers);
+                    (OK, series + &(self.further_series)(node))
                 })
             }
             "/caught-up" => self.node.inspect(|node| match node.catch_up_wait() {

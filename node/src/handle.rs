@@ -21,6 +21,7 @@ use crate::subscription::Subscription;
 
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
+pub(crate) mod consuming;
 pub(crate) mod ending;
 mod loop_thread;
 #[cfg(feature = "control")]
@@ -52,7 +53,7 @@ pub struct Handle {
 
 /// What a subscription selects.
 #[derive(Clone, Copy)]
-enum Topics<'a> {
+pub(crate) enum Selection<'a> {
     /// One topic, or with `None` all.
     Exact(Option<&'a str>),
     Prefix(&'a str),
@@ -337,7 +338,7 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn reader(&self, topic: Option<&str>, start: StartAt) -> Result<Reader, Error> {
-        self.shared.queue.block(|caller| self.open_reader(caller, Topics::Exact(topic), start))
+        self.shared.queue.block(|caller| self.open_reader(caller, Selection::Exact(topic), start))
     }
 
     /// Like [`Handle::subscribe_from`], for the topics that begin with `prefix`.
@@ -355,21 +356,21 @@ impl Handle {
     ///
     /// The same as [`Handle::subscribe`].
     pub fn prefix_reader(&self, prefix: &str, start: StartAt) -> Result<Reader, Error> {
-        self.shared.queue.block(|caller| self.open_reader(caller, Topics::Prefix(prefix), start))
+        self.shared.queue.block(|caller| self.open_reader(caller, Selection::Prefix(prefix), start))
     }
 
-    async fn open_reader(
+    pub(crate) async fn open_reader(
         &self,
         caller: Caller<'_>,
-        topics: Topics<'_>,
+        topics: Selection<'_>,
         start: StartAt,
     ) -> Result<Reader, Error> {
         let topic = match topics {
-            Topics::Exact(topic) => topic.map(str::parse).transpose()?,
-            Topics::Prefix(prefix) => Some(prefix.parse()?),
+            Selection::Exact(topic) => topic.map(str::parse).transpose()?,
+            Selection::Prefix(prefix) => Some(prefix.parse()?),
         };
         let mut store = StoreReader::new(caller, &self.shared.queue, topic, start, None).await?;
-        if matches!(topics, Topics::Prefix(_)) {
+        if matches!(topics, Selection::Prefix(_)) {
             store.match_prefix();
         }
         Ok(Reader::new(caller, store).await?)

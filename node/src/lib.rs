@@ -85,6 +85,27 @@
 //! # }
 //! ```
 //!
+//! # Named consumers
+//!
+//! The cluster can keep that position instead, and let one of several workers be active. Another takes
+//! over within seconds if that one is lost, on any node. [`Handle::consumers`] shows how far each
+//! consumer is behind.
+//!
+//! ```no_run
+//! # use std::time::Duration;
+//! # use gossip_node::{Consumer, Error, Handle, Item};
+//! # fn charge(_: &Item) {}
+//! # fn work(node: &Handle) -> Result<(), Error> {
+//! let mut worker = node.consume(Consumer::named("billing").topic("orders"))?;
+//! loop {
+//!     if let Some(item) = worker.next(Duration::from_secs(60))? {
+//!         charge(&item);
+//!         worker.commit()?;
+//!     }
+//! }
+//! # }
+//! ```
+//!
 //! # Retained values
 //!
 //! [`Handle::send_retained`] sets the value of a topic, which every node keeps whatever else it
@@ -171,6 +192,8 @@ mod backlog;
 mod builder;
 mod catch_up_goal;
 mod confirm_request;
+#[doc(hidden)]
+pub mod consumers;
 #[cfg(feature = "control")]
 #[doc(hidden)]
 pub mod control;
@@ -207,12 +230,14 @@ mod spool_files;
 mod storage;
 mod subscription;
 mod sync;
+mod worker;
 
 #[doc(hidden)]
 pub use backlog::{Backlog, Unhandled};
 #[doc(hidden)]
 pub use builder::{Bound, Launch};
 pub use builder::{Builder, SpawnError};
+pub use consumers::{ConsumerError, ConsumerInfo, Lag, Reset, Topics, WorkerInfo, WorkerState};
 pub use error::{Error, StorageFailure};
 #[doc(hidden)]
 pub use framed_batch::{FramedBatch, ItemView};
@@ -247,3 +272,6 @@ pub use runtime::shutdown::ShutdownError;
 #[cfg(feature = "storage")]
 pub use storage::StorageError;
 pub use subscription::Subscription;
+#[cfg(feature = "async")]
+pub use worker::AsyncWorker;
+pub use worker::{Consumer, Worker};

@@ -50,6 +50,7 @@ pub mod clock;
 mod cluster;
 mod coalescing;
 pub(crate) mod command_queue;
+pub(crate) mod consumers;
 mod debug_log;
 mod event_log;
 #[cfg(feature = "storage")]
@@ -166,6 +167,8 @@ pub struct Runtime {
     commands: Commands,
     subscribers: Subscribers,
     pub(crate) readers: Readers,
+    /// `None` until the cluster has a named consumer, or someone asks for one.
+    consumers: Option<Box<consumers::Consumers>>,
     /// The callers that wait for other nodes to confirm a message.
     replica_waits: ReplicaWaits,
     /// The callers that wait for a change to the member table.
@@ -465,6 +468,7 @@ impl Runtime {
     /// Advances the waits that act on the node, and then runs the node's timers.
     fn run_due_work(&mut self, now: Now) {
         self.replica_waits.serve(now, &mut self.node);
+        self.serve_consumers(now);
         self.check_handover(now);
         self.expire_former_peers(now);
         self.receive_fresh_answer(now);
@@ -700,6 +704,7 @@ impl Runtime {
             self.member_waits.deadline(),
             self.catch_up_waits.deadline(),
             self.readers.deadline(),
+            self.consumers.as_ref().and_then(|consumers| consumers.deadline(&self.node)),
             queued_sends,
             #[cfg(feature = "async")]
             self.calls.deadline(),
@@ -754,6 +759,7 @@ impl Runtime {
             clock,
             sleep: SleepDetector::new(now, options.config.timing.suspect_after),
             readers: Readers::default(),
+            consumers: None,
             replica_waits: ReplicaWaits::default(),
             member_waits: MemberWaits::default(),
             catch_up_waits: CatchUpWaits::default(),

@@ -22,11 +22,13 @@ use crate::retained;
 
 mod cluster;
 mod connection;
+mod consumers;
 mod error;
 mod sending;
 mod streams;
 
 use connection::Connection;
+pub use consumers::ConsumerResult;
 pub use error::Error;
 pub use sending::{Accepted, SendError};
 pub use streams::{Events, Follower};
@@ -276,7 +278,13 @@ impl Client {
             }
             reply => reply?,
         };
+        self.decode_named(reply)
+    }
 
+    fn decode_named<T: Default + Serialize + DeserializeOwned>(
+        &self,
+        reply: Reply,
+    ) -> Result<T, Error> {
         match reply {
             Reply::Named(Some(fields)) => {
                 fields.decode().ok_or_else(|| self.connection.unexpected())

@@ -13,12 +13,13 @@ use gossip_protocol::{
 
 use super::operations::Operations;
 use super::shared::panicked;
-use super::{Handle, Topics};
+use super::{Handle, Selection};
 use crate::error::Error;
 use crate::reader::Reader;
 use crate::runtime::caller::Caller;
 use crate::runtime::members::MemberReader;
 use crate::runtime::shutdown::ShutdownError;
+use crate::worker::{AsyncWorker, Consumer, Worker};
 
 /// A running node whose operations are futures and streams, for any executor; see
 /// [`Builder::spawn_async`](crate::Builder::spawn_async). Clones share the node.
@@ -223,7 +224,7 @@ impl AsyncHandle {
         prefix: &str,
         start: StartAt,
     ) -> Result<BoxStream<'static, Update>, Error> {
-        self.reader(Topics::Prefix(prefix), start).await.map(batches).map(updates)
+        self.reader(Selection::Prefix(prefix), start).await.map(batches).map(updates)
     }
 
     /// Like [`Handle::reader`], for a consumer that saves a [`Cursor`](crate::Cursor).
@@ -232,10 +233,15 @@ impl AsyncHandle {
         topic: Option<&str>,
         start: StartAt,
     ) -> Result<BoxStream<'static, Batch>, Error> {
-        self.reader(Topics::Exact(topic), start).await.map(batches)
+        self.reader(Selection::Exact(topic), start).await.map(batches)
     }
 
-    async fn reader(&self, topics: Topics<'_>, start: StartAt) -> Result<Reader, Error> {
+    /// See [`Handle::consume`].
+    pub async fn consume(&self, consumer: Consumer) -> Result<AsyncWorker, Error> {
+        Worker::join(&self.0.handle, self.caller(), consumer).await.map(AsyncWorker)
+    }
+
+    async fn reader(&self, topics: Selection<'_>, start: StartAt) -> Result<Reader, Error> {
         self.0.handle.open_reader(self.caller(), topics, start).await
     }
 

@@ -92,6 +92,15 @@ impl Handle {
         self.shared.metrics_addr.get_or_init(|| addr);
     }
 
+    pub(crate) fn queue(&self) -> &Arc<CommandQueue> {
+        &self.shared.queue
+    }
+
+    /// Returns a handle that does not keep the node running.
+    pub(crate) fn without_ownership(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared), _owner: None }
+    }
+
     /// Returns a handle whose last clone shuts the node down when it is dropped.
     pub(crate) fn into_owner(self) -> Self {
         Self { _owner: Some(Arc::new(Owner(Arc::clone(&self.shared)))), ..self }

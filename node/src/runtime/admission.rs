@@ -150,6 +150,9 @@ impl QueuedRequest {
     fn send(&mut self, now: Now, node: &mut Node, count: usize) -> Result<(), RetainError> {
         let Submission { ref payloads, ref topic, relays, retains, .. } = self.submission;
         let Some(first) = payloads.first() else { return Ok(()) };
+        if topic.is_reserved() {
+            return Err(Refused::ReservedTopic.into());
+        }
 
         if retains {
             self.ids.push(node.send_retained(now, topic, first, relays)?);

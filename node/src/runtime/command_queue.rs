@@ -136,6 +136,14 @@ impl CommandQueue {
         self.wake();
     }
 
+    /// Queues a command from a destructor, which may run in a task and has no use for an error.
+    pub(crate) fn submit_detached(&self, command: impl FnOnce(&mut Runtime) + Send + 'static) {
+        #[cfg(feature = "async")]
+        self.submit_call(Box::new(command));
+        #[cfg(not(feature = "async"))]
+        let _ = self.submit(command);
+    }
+
     /// Queues a command that replies later, and returns the channel of its reply.
     #[cfg(any(test, feature = "control"))]
     pub(crate) fn request<T: Send + 'static>(

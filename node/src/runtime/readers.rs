@@ -42,9 +42,10 @@ mod resting;
 #[cfg(feature = "control")]
 pub use lag::FollowerStatus;
 use lag::Progress;
+use replay::Disk;
+pub(super) use replay::History;
 #[cfg(feature = "storage")]
 pub(super) use replay::pause_for_disk;
-use replay::{Disk, History};
 use resting::Resting;
 
 /// The time at which a stopped node is read. It is past every deadline, so that a subscription does

@@ -58,6 +58,7 @@ impl SendQueue {
         let bytes_max = self.payload_bytes_max;
         match self.groups.back_mut() {
             _ if self.is_closed => return Err(Refused::Leaving),
+            _ if topic.is_reserved() => return Err(Refused::ReservedTopic),
             _ if bytes == 0 => return Err(Refused::Empty),
             _ if bytes > bytes_max => return Err(Refused::TooLong { bytes, bytes_max }),
             _ if self.queued - self.accepted >= self.messages_max

@@ -117,6 +117,7 @@ impl Runtime {
             tracing::info!("leaving the network");
             self.admission.is_leaving = true;
             self.queue.sends().close(now, &mut self.node);
+            self.stop_consumers(now);
             #[cfg(feature = "storage")]
             if let Some(journal) = &mut self.journal {
                 journal.on_shutdown(&self.node);

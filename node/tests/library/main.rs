@@ -5,6 +5,7 @@
 mod asynchronous;
 mod config_map;
 mod confirming;
+mod consumers;
 mod control;
 mod harness;
 mod key_file;

@@ -28,6 +28,7 @@ use crate::control::{FRAME_BYTES_MAX, RESPONSE_BYTES_MAX, frame, unix};
 use crate::error::Error;
 use crate::retained;
 
+mod consumers;
 mod sending;
 
 /// The most senders in the cursor of a follower.
@@ -51,6 +52,7 @@ struct Session<'a> {
     unsaved: Vec<MessageId>,
     /// Held from the first send on, because the next one may already be on its way.
     exit_guard: Option<Arc<Sender<()>>>,
+    worker: Option<consumers::Attached>,
 }
 
 /// What cuts a request short.
@@ -92,6 +94,7 @@ pub(super) fn serve(stream: Channel, access: &Access, port: &Port) -> io::Result
         member_wait: MemberWait::default(),
         unsaved: Vec::new(),
         exit_guard: None,
+        worker: None,
     };
 
     loop {
@@ -321,6 +324,16 @@ impl Session<'_> {
             }
             names::MISSING_MEMBERS => Fields::of(&node.inspect(Node::missing_members)?),
             names::FORGET_MEMBER => table_result(node.forget_member(NodeId(arguments(fields)?)))?,
+
+            names::CHECK_IN => {
+                self.check_in(arguments::<Option<_>>(fields)?.ok_or(Exit::Close)?)?
+            }
+            names::CONSUMERS => consumers::answer(node.consumers())?,
+            names::CHANGE_CONSUMER => {
+                let (name, change): (String, _) =
+                    arguments::<Option<_>>(fields)?.ok_or(Exit::Close)?;
+                consumers::answer_change(node.change_consumer(&name, change))?
+            }
             _ => return Err(Reply::Named(None).into()),
         })
     }

@@ -61,3 +61,10 @@ pub(crate) const PERSIST_TAGS: &str = "persist-tags";
 pub(crate) const MISSING_MEMBERS: &str = "missing-members";
 /// Takes the number of a member to forget.
 pub(crate) const FORGET_MEMBER: &str = "forget-member";
+
+/// Takes a [`CheckIn`](crate::consumers::CheckIn), and returns the worker's duty. The worker is lost with the connection.
+pub(crate) const CHECK_IN: &str = "check-in";
+/// Returns the named consumers.
+pub(crate) const CONSUMERS: &str = "consumers";
+/// Takes a consumer's name and a [`Change`](crate::consumers::Change), and returns what came of it.
+pub(crate) const CHANGE_CONSUMER: &str = "change-consumer";
