@@ -10,12 +10,14 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 mod clusters;
+mod consumers;
 mod messages;
 mod networks;
 mod nodes;
 mod studies;
 
 pub(crate) use clusters::*;
+pub(crate) use consumers::*;
 pub(crate) use messages::*;
 pub(crate) use networks::*;
 pub(crate) use nodes::*;
@@ -62,6 +64,8 @@ documents! {
     MessageList: "get-messages",
     RetainedList: "get-retained",
     Followed: "follow-messages",
+    ConsumerList: "list-consumers",
+    ConsumerChanged: "reset-consumer, skip-message, remove-consumer",
     MessageAwaited: "wait-message",
     Traces: "trace-message",
     NetworkShown: "show-network",

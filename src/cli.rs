@@ -14,6 +14,7 @@ mod args;
 mod browser;
 mod cluster_view;
 mod command;
+mod consumers;
 mod error;
 mod event_stream;
 mod faults;
@@ -51,12 +52,13 @@ mod verbose;
 use args::{network_choice, strategy_options};
 use command::{
     add_node, aggregate_network, attach_node, compare_strategies, follow_members, follow_messages,
-    forget_member, get_messages, get_retained, heal_network, inject_faults, kill_node, list_faults,
-    list_members, list_networks, list_peers, merge_results, new_key, open_network, open_playground,
-    partition_network, pause_node, plot_network, remove_node, resume_node, rewire_network,
-    run_experiment, run_node, send_message, set_strategy, set_tags, set_value, show_network,
-    simulate, start_network, start_node, status, stop_network, trace_message, wait_message,
-    wait_network, watch_network,
+    forget_member, get_messages, get_retained, heal_network, inject_faults, kill_node,
+    list_consumers, list_faults, list_members, list_networks, list_peers, merge_results, new_key,
+    open_network, open_playground, partition_network, pause_node, plot_network, remove_consumer,
+    remove_node, reset_consumer, resume_node, rewire_network, run_experiment, run_node,
+    send_message, set_strategy, set_tags, set_value, show_network, simulate, skip_message,
+    start_network, start_node, status, stop_network, trace_message, wait_message, wait_network,
+    watch_network,
 };
 pub(crate) use error::Error;
 use gossip_node::runtime::clock;
@@ -158,6 +160,18 @@ enum Command {
     /// Stream a node's messages in order, or run a command for each
     #[command(after_help = follow_messages::EXAMPLES)]
     FollowMessages(follow_messages::Args),
+    /// List the named consumers, with their workers and their lag
+    #[command(after_help = list_consumers::EXAMPLES)]
+    ListConsumers(list_consumers::Args),
+    /// Move a named consumer to an earlier or a later position
+    #[command(after_help = reset_consumer::EXAMPLES)]
+    ResetConsumer(reset_consumer::Args),
+    /// Make a named consumer leave out one message
+    #[command(after_help = skip_message::EXAMPLES)]
+    SkipMessage(skip_message::Args),
+    /// Delete a named consumer and its position
+    #[command(after_help = remove_consumer::EXAMPLES)]
+    RemoveConsumer(remove_consumer::Args),
     /// List a node's retained values: the current value of each topic
     #[command(after_help = get_retained::EXAMPLES)]
     GetRetained(get_retained::Args),
@@ -338,6 +352,10 @@ fn dispatch(command: &Command, global: &Global) -> Result<(), Error> {
         Command::FollowMembers(args) => follow_members::run(global, args),
         Command::SetTags(args) => set_tags::run(global, args),
         Command::ForgetMember(args) => forget_member::run(global, args),
+        Command::ListConsumers(args) => list_consumers::run(global, args),
+        Command::ResetConsumer(args) => reset_consumer::run(global, args),
+        Command::SkipMessage(args) => skip_message::run(global, args),
+        Command::RemoveConsumer(args) => remove_consumer::run(global, args),
         Command::WaitNetwork(args) => wait_network::run(global, args),
         Command::WaitMessage(args) => wait_message::run(global, args),
         Command::PlotNetwork(args) => plot_network::run(global, args),

@@ -201,6 +201,7 @@ impl Error {
             Refused::Relays { .. } => (Kind::Usage, "use another value for --relays".into()),
             // The node has already waited for space before it reports this.
             Refused::Full => (Kind::Failed, "send it again in a moment".into()),
+            Refused::ReservedTopic => (Kind::Usage, "choose another topic".into()),
             Refused::Leaving => (Kind::Failed, "send it from another node".into()),
         };
         let what = match refused {

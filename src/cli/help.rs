@@ -16,11 +16,12 @@ pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 10] = [
+const GROUPS: [(&str, &[&str]); 11] = [
     ("Basics", &["start-network", "send-message", "get-messages", "trace-message", "stop-network"]),
     ("Cluster", &["run-node", "new-key", "check-node", "attach-node"]),
     ("Members", &["list-members", "follow-members", "set-tags", "forget-member"]),
     ("Messages", &["follow-messages", "get-retained", "wait-message"]),
+    ("Consumers", &["list-consumers", "reset-consumer", "skip-message", "remove-consumer"]),
     (
         "Inspect",
         &["status", "show-network", "list-peers", "watch-network", "plot-network", "open-network"],

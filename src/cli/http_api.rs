@@ -26,8 +26,10 @@ use routes::ROUTES;
 use token::Tokens;
 
 mod batches;
+mod consumers;
 mod members;
 mod openapi;
+mod page;
 mod pieces;
 mod query;
 mod reading;
@@ -38,6 +40,7 @@ mod routes;
 mod sending;
 mod token;
 mod until;
+mod working;
 
 const LIMITS: Limits =
     Limits { connections_max: 256, head_bytes_max: 16 << 10, stack_bytes: 1 << 20 };

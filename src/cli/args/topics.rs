@@ -21,12 +21,18 @@ impl Topics {
     }
 }
 
+impl From<&Topics> for gossip_node::Topics {
+    fn from(topics: &Topics) -> Self {
+        match topics.clone() {
+            Topics { topic: Some(topic), .. } => Self::One(topic),
+            Topics { topic_prefix: Some(prefix), .. } => Self::Prefix(prefix),
+            _ => Self::All,
+        }
+    }
+}
+
 impl fmt::Display for Topics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (&self.topic, &self.topic_prefix) {
-            (Some(topic), _) => write!(f, "topic '{topic}'"),
-            (None, Some(prefix)) => write!(f, "the topics that begin with '{prefix}'"),
-            (None, None) => f.write_str("all topics"),
-        }
+        gossip_node::Topics::from(self).fmt(f)
     }
 }

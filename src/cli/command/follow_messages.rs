@@ -1,23 +1,17 @@
 //! `gossip follow-messages`.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::builder::ArgPredicate::IsPresent;
 use gossip_node::runtime::clock;
 use gossip_node::{Backlog, FramedBatch, ItemView, SeenValues};
 use gossip_protocol::{
-    Batch, Connectivity, Cursor, EndAt, Item, MessageId, Origin, Position, StartAt, Topic,
+    Batch, Connectivity, Cursor, Item, MessageId, Origin, Position, StartAt, Topic,
 };
 
 use crate::cli::args::beginning::Beginning;
-use crate::cli::args::node_choice::{self, NodeChoice};
-use crate::cli::args::spool::SpoolChoice;
-use crate::cli::args::topics::Topics;
-use crate::cli::args::{self, ending, timeout};
-use crate::cli::follow::{Handler, Stop, shell_command};
+use crate::cli::follow::{Handler, Stop};
 use crate::cli::render::count;
 use crate::cli::render::group::{Group, Unwritten};
 use crate::cli::render::item::Lines;
@@ -31,150 +25,24 @@ mod connection;
 mod cursor_file;
 mod discarded;
 pub(crate) mod job;
+mod lease;
+mod options;
 mod pipe;
 mod source;
+mod synced_output;
 mod until;
 
 use cursor_file::CursorFile;
+use lease::Lease;
+pub(crate) use options::{Args, EXAMPLES};
 use pipe::Pipe;
 use source::{Event, Source};
 
-pub(crate) const EXAMPLES: &str = "\
-Examples:
-  gossip follow-messages 4
-  gossip follow-messages local --topic cache --from now --json
-  gossip follow-messages local --topic orders --from 2h
-  gossip follow-messages local --topic orders --from yesterday --until today --json
-  gossip follow-messages local --topic config --from retained --exec ./apply.sh
-  gossip follow-messages local --topic-prefix config/ --from retained --connectivity
-  gossip follow-messages 4 --count 10 --timeout 5s
-
-Prints one line per message, with its time, id, topic and text: first those that the node has in
-memory, in the order of their stamps, then new ones. Each sender's messages come in order, and a
-gap takes the place of any that can no longer be fetched. If your reader is slow, the messages
-wait in a spool of up to --spool-bytes-max, and beyond that in the node's history. With --json, a
-payload that is not UTF-8 is in `payload_base64`. Without it, a time from another day has its date.
-
---from TIME replays the history from then: 2h or -2h, '2027-01-08 14:30' (local), RFC 3339, or Unix
-seconds with or without @. It begins with a gap if the history does not reach back that far. An
-existing cursor file takes precedence over --from, so remove the file to rewind.
-
---from start, and a new cursor, begin with the oldest message in the history. With neither, one gap
-stands for the part of the history that has left memory. --from now prints only messages that are
-sent from now on, which suits a cache.
-
---from retained prints only retained values: the current ones and the cleared topics, then their
-changes, and never an older value after a newer one. If the node lacks a value, the command warns.
-If a restart of the whole cluster has lost a value, it is reported as cleared once the node has
-caught up.
-
---until ends the command once it has read everything up to TIME, which may be in the future, such as
-+10min. --until now ends it after the messages that the node knows of, and is the only end that a
-cursor allows. Both wait until the node has caught up and fetched its history. The exit code is 0
-only at that end and without a gap, so it is 1 after --timeout, a signal or a closed stdout.
-
---connectivity reports the current state, and then each change. `cut_off` means that the node has
-lost its cluster, lacks a retained value or cannot be reached. `caught_up` follows the messages
-that it has fetched since, whereas `cut_off` overtakes those that wait on disk.
-
-The node must be up when the command starts. If it goes away later, the command waits for it and
-continues where it was. With --cursor, the command also continues after its own restart. It then
-repeats the messages that may not have been handled, so a message can come twice, with the same
-id. The cursor never passes a line that the reader of stdout has not taken, so at --count or
---timeout the command waits for that reader, until it has read nothing for 5 s. Ctrl-C, SIGTERM
-and a closed stdout end the command with exit code 0, unless a signal or --timeout discards spooled
-messages that the node no longer has. Give each follower a pipe of its own, or their lines may mix.
-
---exec runs COMMAND with `sh -c` for each message and gap, one at a time, instead of printing it.
-A run that fails or exceeds --exec-timeout is repeated until it succeeds, after a pause that grows
-from 100 ms to 30 s. The payload is on stdin, and the rest is in the environment:
-
-  GOSSIP_EVENT       delivered, gap, cleared, cut_off or caught_up
-  GOSSIP_ATTEMPT     1 for the first run
-  GOSSIP_MESSAGE_*   ID, TOPIC, STAMP, ORIGIN, SENT_AT, RECEIVED_AT, REPLAYED and BYTES
-  GOSSIP_GAP_*       FIRST, LAST, COUNT and UNNAMED (true if the ids and count are unknown)
-
-ORIGIN is the sending node's number, the times are RFC 3339, and BYTES is the payload's length.
-REPLAYED is true for a message that the node had before the command connected, or fetched while
-catching up after its start.
-
-A stop, by a signal or --timeout, waits for the running handler until --exec-timeout. At that
-timeout or a second signal, the handler's processes get SIGTERM, and SIGKILL a second later. If this
-command is killed, so are they. They are the handler's session on Linux, and otherwise its process
-group. With --json, the handler's stdout goes to stderr, and each document is printed once the
-handler has succeeded.
-
-GOSSIP_TOPIC, GOSSIP_TOPIC_PREFIX, GOSSIP_FROM, GOSSIP_CONNECTIVITY, GOSSIP_CURSOR, GOSSIP_EXEC,
-GOSSIP_EXEC_TIMEOUT, GOSSIP_SPOOL_BYTES_MAX and GOSSIP_SPOOL_DIR set those options.";
-
-#[derive(Clone, Debug, clap::Args)]
-#[command(mut_args(with_variable))]
-pub(crate) struct Args {
-    /// Node to follow: its number, its name, or `local`
-    #[arg(value_name = "NODE", value_parser = node_choice::one)]
-    node: NodeChoice,
-    #[command(flatten)]
-    topics: Topics,
-    /// Where to begin, unless the cursor file exists [default with --cursor: start]
-    #[arg(long, value_name = "start|now|retained|TIME", value_parser = Beginning::parse)]
-    #[arg(allow_hyphen_values = true)]
-    #[arg(default_value_ifs = [("cursor", IsPresent, None), ("until", IsPresent, Some("start"))])]
-    from: Option<Beginning>,
-    /// Exit after the messages up to then; the exit code is 1 if any may be missing
-    #[arg(long, value_name = "now|TIME", value_parser = ending::parse)]
-    #[arg(allow_hyphen_values = true, conflicts_with = "count")]
-    until: Option<EndAt>,
-    /// Also report when the node is cut off, and when it has caught up
-    #[arg(long, value_parser = clap::builder::BoolishValueParser::new())]
-    connectivity: bool,
-    /// Keep the position in this file, and continue from it
-    #[arg(long, value_name = "FILE")]
-    cursor: Option<PathBuf>,
-    /// Run this shell command for each message and gap
-    #[arg(long, value_name = "COMMAND", value_parser = shell_command)]
-    exec: Option<String>,
-    /// Kill and repeat a run of COMMAND that takes longer
-    #[arg(long, value_name = "TIME", default_value = "1min", value_parser = timeout::parse)]
-    exec_timeout: Duration,
-    /// Exit after COUNT messages; gaps and other events do not count
-    #[arg(short = 'n', long, value_name = "COUNT", value_parser = args::integer::<u64>(1..))]
-    count: Option<u64>,
-    /// Exit after this time; the exit code is 1 if --count or --until was not reached
-    #[arg(long, value_name = "TIME", value_parser = timeout::parse)]
-    timeout: Option<Duration>,
-    #[command(flatten)]
-    spool: SpoolChoice,
-}
-
-impl Args {
-    fn beginning(&self) -> Beginning {
-        self.from.unwrap_or_default()
-    }
-}
-
-/// Only the options that a service would set have a variable.
-fn with_variable(arg: clap::Arg) -> clap::Arg {
-    match arg.get_id().as_str() {
-        "topic" | "topic_prefix" | "from" | "connectivity" | "cursor" | "exec" | "exec_timeout"
-        | "spool_bytes_max" | "spool_dir" => args::with_variable(arg),
-        _ => arg,
-    }
-}
-
 /// Delivers messages until a signal, a closed stdout, `--count`, `--until` or `--timeout`.
 pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
-    if args.beginning() == Beginning::Retained && args.cursor.is_some() {
-        return Err(Error::usage(
-            "cannot use --cursor with --from retained",
-            "it always begins with all current values, so there is no position to keep",
-            "leave out --cursor",
-        ));
-    }
+    check(args)?;
 
-    until::check(args)?;
-
-    let prints_with_cursor = args.cursor.is_some() && args.exec.is_none();
-    let pipe = if prints_with_cursor { Pipe::of_stdout()? } else { None };
+    let pipe = open_pipe(args)?;
     let opened = args.cursor.as_deref().map(|path| CursorFile::open(path, &args.topics));
     let (mut file, saved) = opened.transpose()?.unzip();
     let saved = saved.flatten();
@@ -191,7 +59,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     let since = match &mut file {
         Some(file) if saved.is_some() => file.since(),
-        _ if args.beginning() != Beginning::Now => None,
+        _ if args.beginning() != Beginning::Now || args.consumer.is_some() => None,
         Some(file) => Some(file.begin_at(clock::uptime())),
         None => Some(clock::uptime()),
     };
@@ -204,7 +72,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     platform::keep_freed_memory();
     let stop = Stop::watch(args.timeout, handler.as_ref())?;
-    let mut consumer = Consumer {
+    let lease = args.consumer.as_deref().map(|name| Lease::new(global, args, name)).transpose()?;
+    let mut follower = Follower {
         global,
         args,
         stop: &stop,
@@ -214,6 +83,8 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         since,
         pipe,
         file,
+        lease: lease.as_ref(),
+        has_subscribed: false,
         delivered: 0,
         backlog: Arc::default(),
         handled: 0,
@@ -224,22 +95,18 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         progress: until::Progress::default(),
     };
 
-    let followed = consumer.follow();
-    let is_planned = consumer.has_all_wanted() || stop.has_timed_out();
-    if followed.is_ok() && is_planned {
-        consumer.finish_pipe();
+    match &lease {
+        Some(lease) => follower.work(lease)?,
+        None => follower.follow_and_save()?,
     }
-    // Also after a failure, so that what was delivered is not repeated.
-    consumer.save()?;
-    followed?;
 
     if args.until.is_some() {
-        return consumer.progress.verdict(args, &stop, consumer.delivered);
+        return follower.progress.verdict(args, &stop, follower.delivered);
     }
     match args.count.zip(args.timeout) {
-        Some((wanted, timeout)) if consumer.delivered < wanted && stop.has_timed_out() => {
+        Some((wanted, timeout)) if follower.delivered < wanted && stop.has_timed_out() => {
             Err(Error::failed(
-                format!("got {} of {}", consumer.delivered, count(wanted, "message")),
+                format!("got {} of {}", follower.delivered, count(wanted, "message")),
                 format!("timed out after {}", time::exact(timeout)),
                 "allow more time with --timeout; `gossip status` shows the network's health",
             ))
@@ -248,7 +115,31 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
     }
 }
 
-struct Consumer<'a> {
+/// Refuses options that do not fit together.
+fn check(args: &Args) -> Result<(), Error> {
+    if args.beginning() == Beginning::Retained && args.keeps_position() {
+        let option = if args.cursor.is_some() { "--cursor" } else { "--consumer" };
+        return Err(Error::usage(
+            format!("cannot use {option} with --from retained"),
+            "it always begins with all current values, so there is no position to keep",
+            format!("leave out {option}"),
+        ));
+    }
+    if args.ignore_partitions && args.consumer.is_none() {
+        return Err(Error::usage(
+            "cannot use --ignore-partitions without --consumer",
+            "only the workers of a named consumer wait during a partition",
+            "leave it out",
+        ));
+    }
+    until::check(args)
+}
+
+fn open_pipe(args: &Args) -> Result<Option<Pipe>, Error> {
+    if args.prints_with_position() { Pipe::of_stdout() } else { Ok(None) }
+}
+
+struct Follower<'a> {
     global: &'a Global,
     args: &'a Args,
     stop: &'a Stop,
@@ -259,8 +150,10 @@ struct Consumer<'a> {
     /// For `--from now`, the uptime of the host when it first began.
     since: Option<Duration>,
     file: Option<CursorFile>,
+    lease: Option<&'a Lease<'a>>,
     /// Present if printed lines do not count as handled at once.
     pipe: Option<Pipe>,
+    has_subscribed: bool,
     /// The number of messages delivered.
     delivered: u64,
     /// The items that have been read from the node, how many of them are handled, and the first message of
@@ -277,15 +170,57 @@ struct Consumer<'a> {
     progress: until::Progress,
 }
 
-impl Consumer<'_> {
+impl Follower<'_> {
+    /// Follows whenever this worker is the active one of its consumer.
+    fn work(&mut self, lease: &Lease<'_>) -> Result<(), Error> {
+        while !self.has_all_wanted()
+            && let Some(cursor) = lease.await_shift(self.stop)?
+        {
+            self.cursor = Some(cursor);
+            self.pipe = open_pipe(self.args)?;
+            self.backlog = Arc::default();
+            self.handled = 0;
+            self.first_unhandled = None;
+
+            match self.follow_and_save() {
+                // The node has gone before the subscription could begin.
+                Err(error) if !self.has_subscribed && !lease.confirm() => {
+                    output::detail(|| error.on_one_line());
+                }
+                followed => followed?,
+            }
+        }
+        Ok(())
+    }
+
+    fn follow_and_save(&mut self) -> Result<(), Error> {
+        let followed = self.follow();
+        let is_planned = self.has_all_wanted() || self.stop.has_timed_out();
+        if followed.is_ok() && is_planned {
+            self.finish_pipe();
+        }
+        // Also after a failure, so that what was delivered is not repeated.
+        self.save()?;
+        followed
+    }
+
     fn follow(&mut self) -> Result<(), Error> {
-        let mut source =
-            Source::connect(self.global, self.args, self.start(), self.since, &self.backlog)?;
+        let source =
+            Source::connect(self.global, self.args, self.start(), self.since, &self.backlog);
+        self.has_subscribed = source.is_ok();
+        let mut source = source?;
+        if self.lease.is_some() && !source.has_history() {
+            output::warn(&format!(
+                "node {} keeps no history, so the consumer gets a gap for what has left its memory, \
+                 even if another node has that on disk; give it a --data-dir",
+                source.node()
+            ));
+        }
         // A file that cannot be written fails before anything is delivered.
         self.save()?;
 
         let mut is_announced = false;
-        while !self.is_done() {
+        while !self.is_done() && self.is_active() {
             let framed = match source.next(self.stop)? {
                 Some(Event::Batch(framed)) => framed,
                 Some(Event::Disconnected) => {
@@ -324,7 +259,7 @@ impl Consumer<'_> {
 
         // With --count, --until or a closed stdout, the user wants no more.
         let is_satisfied = self.has_all_wanted() || self.stop.has_reader_left();
-        if is_satisfied {
+        if is_satisfied || self.lease.is_some_and(Lease::has_ended) {
             return Ok(());
         }
         let Some(first) = self.first_unhandled.or_else(|| source.first_spooled()) else {
@@ -361,26 +296,18 @@ impl Consumer<'_> {
         }
 
         let items = Vec::from_iter(framed.items());
-        let items = self.wanted(&items);
         let handled_before = self.handled;
-        let is_delivered = match self.handler {
-            Some(handler) => self.execute(handler, items)?,
-            None => self.print(items)?,
-        };
-        if !is_delivered || items.len() < batch.items.len() {
-            let handled = (self.handled - handled_before) as usize;
-            self.first_unhandled = first_message(&batch.items[handled..items.len()]);
+        self.deliver(&items)?;
+        let handled = (self.handled - handled_before) as usize;
+        if handled < items.len() {
+            self.first_unhandled = first_message(&batch.items[handled..]);
             return Ok(());
         }
 
         let must_save = !batch.items.is_empty() || batch.skipped.iter().any(Position::is_read_time);
-        let cursor = self.cursor.get_or_insert_default();
-        match &mut self.pipe {
-            Some(pipe) => pipe.on_skipped(batch.skipped.clone(), cursor),
-            None => cursor.extend(batch.skipped.iter().copied()),
-        }
+        self.pass(batch.skipped.clone());
         // Traffic on other topics must not cost a sync per message.
-        if must_save || self.file.as_ref().is_some_and(CursorFile::is_due) {
+        if must_save || self.file.as_ref().is_none_or(CursorFile::is_due) {
             self.save()?;
         }
         batch.connectivity.map_or(Ok(()), |state| self.report(state))?;
@@ -409,6 +336,44 @@ impl Consumer<'_> {
         self.write_text(&mut line.all())
     }
 
+    /// Handles `items`, until the command has enough, is stopped or is no longer active.
+    fn deliver(&mut self, mut items: &[ItemView<'_>]) -> Result<(), Error> {
+        while let Some(first) = items.first()
+            && !self.stop.is_requested()
+            && !self.has_all_wanted()
+            && self.is_active()
+        {
+            let handled_before = self.handled;
+            let skipped =
+                self.lease.and_then(|it| it.first_skipped(items.iter().map(|view| view.item)));
+            match (skipped, self.handler) {
+                (Some(0), _) => self.skip(*first)?,
+                (_, Some(handler)) => self.execute(handler, *first)?,
+                (_, None) => self.print(self.wanted(&items[..skipped.unwrap_or(items.len())]))?,
+            }
+            items = &items[(self.handled - handled_before) as usize..];
+        }
+        Ok(())
+    }
+
+    /// Passes an item that an operator has told the consumer to skip.
+    fn skip(&mut self, item: ItemView<'_>) -> Result<(), Error> {
+        output::note(&format!("skipping {}, as skip-message has asked", job::of(item).subject));
+        self.pass(vec![Position::after(item.item)]);
+        self.handled += 1;
+        self.backlog.set_handled(self.handled);
+        self.save()
+    }
+
+    /// Moves the cursor past messages that are not delivered.
+    fn pass(&mut self, positions: Vec<Position>) {
+        let cursor = self.cursor.get_or_insert_default();
+        match &mut self.pipe {
+            Some(pipe) => pipe.on_skipped(positions, cursor),
+            None => cursor.extend(positions),
+        }
+    }
+
     /// Returns the items up to the last message that `--count` allows.
     fn wanted<'b>(&self, items: &'b [ItemView<'b>]) -> &'b [ItemView<'b>] {
         let left = self.args.count.and_then(|count| usize::try_from(count - self.delivered).ok());
@@ -417,29 +382,25 @@ impl Consumer<'_> {
         &items[..std::iter::once(0).chain(ends).nth(left).unwrap_or(items.len())]
     }
 
-    /// Runs the handler for each item. Returns `false` if the command was stopped first.
-    fn execute(&mut self, handler: &Handler<'_>, items: &[ItemView<'_>]) -> Result<bool, Error> {
-        let json = self.global.json;
-        for item in items {
-            if self.stop.is_requested() || !handler.run_until_success(&job::of(*item), self.stop) {
-                return Ok(false);
-            }
-
-            let mut line = Group::default();
-            if json {
-                self.lines.push(&mut line, *item);
-            }
-            if !self.write(line.all(), std::slice::from_ref(item))? {
-                return Ok(false);
-            }
-            self.save()?;
+    /// Runs the handler until it succeeds, the command is stopped, or the item is no longer this worker's to handle.
+    fn execute(&mut self, handler: &Handler<'_>, item: ItemView<'_>) -> Result<(), Error> {
+        let is_skipped = |lease: &Lease<'_>| lease.first_skipped([item.item].into_iter()).is_some();
+        let is_wanted = || self.is_active() && !self.lease.is_some_and(is_skipped);
+        if !handler.run_while(&job::of(item), self.stop, &is_wanted) {
+            return Ok(());
         }
-        Ok(true)
+
+        let mut line = Group::default();
+        if self.global.json {
+            self.lines.push(&mut line, item);
+        }
+        self.write(line.all(), &[item])?;
+        self.save()
     }
 
-    /// Prints groups of whole lines. A stop leaves no short line half written.
-    /// Returns `false` if the command was stopped first.
-    fn print(&mut self, items: &[ItemView<'_>]) -> Result<bool, Error> {
+    /// Prints groups of whole lines, until the command is stopped or no longer active. A stop leaves no short line
+    /// half written.
+    fn print(&mut self, items: &[ItemView<'_>]) -> Result<(), Error> {
         let chunk_bytes = stopping::stdout_chunk_bytes();
         let mut group = Group::with_capacity(2 * chunk_bytes);
         let mut group_bytes = None;
@@ -453,15 +414,19 @@ impl Consumer<'_> {
             {
                 if self.stop.is_requested()
                     || !self.write(group.all_but_last(), &items[first..at])?
+                    || !self.is_active()
                 {
-                    return Ok(false);
+                    return Ok(());
                 }
                 group.keep_last();
                 first = at;
             }
         }
 
-        Ok(!self.stop.is_requested() && self.write(group.all(), &items[first..])?)
+        if !self.stop.is_requested() {
+            self.write(group.all(), &items[first..])?;
+        }
+        Ok(())
     }
 
     /// Writes the lines of `items`, and then moves the cursor past them or leaves that to the pipe.
@@ -514,13 +479,24 @@ impl Consumer<'_> {
 
     fn save(&mut self) -> Result<(), Error> {
         self.look_at_pipe();
-        self.file.as_mut().zip(self.cursor.as_ref()).map_or(Ok(()), |(file, at)| file.save(at))
+        match (&self.cursor, &mut self.file, self.lease) {
+            (Some(cursor), Some(file), _) => file.save(cursor),
+            (Some(cursor), _, Some(lease)) => {
+                lease.save(cursor, self.handled - self.pipe.as_ref().map_or(0, Pipe::pending_lines))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether it may deliver items, which a worker may not while it stands by.
+    fn is_active(&self) -> bool {
+        self.lease.is_none_or(Lease::holds)
     }
 
     fn start(&self) -> StartAt {
         match self.args.beginning() {
             Beginning::Retained => StartAt::Retained,
-            _ if self.args.from.is_none() && self.args.cursor.is_none() => StartAt::Memory,
+            _ if self.args.from.is_none() && !self.args.keeps_position() => StartAt::Memory,
             _ => self.cursor.clone().map_or(StartAt::Now, StartAt::Cursor),
         }
     }

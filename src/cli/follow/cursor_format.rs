@@ -16,6 +16,7 @@
 //! | `sent_from` | With `--from TIME`: that time, in the same form. Earlier messages are skipped |
 //! | `since` | With `--from now`: the host's `boot_id`, and its `uptime_us` when the follower first began. On another host or after a reboot, only the positions count |
 //! | `caught_up` | From reads with `connectivity`: the state that was reported last |
+//! | `worker` | From reads with `consumer`: that consumer's name, the worker's id, and the generation of the positions |
 //!
 //! A cursor does not depend on the node or on the network's key.
 
@@ -87,6 +88,47 @@ pub(crate) struct Contents {
     /// Only from reads with `connectivity`: whether the state reported last was `caught_up`.
     #[serde(skip_serializing_if = "Option::is_none")]
     caught_up: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    worker: Option<Worker>,
+}
+
+/// What only the cursor of a read over HTTP has.
+#[derive(Debug, Default)]
+pub(crate) struct ReadState {
+    /// The connectivity that the client knows.
+    pub(crate) caught_up: Option<bool>,
+    pub(crate) worker: Option<Worker>,
+}
+
+/// The worker of a named consumer that a cursor belongs to.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "CursorWorker")]
+pub(crate) struct Worker {
+    pub(crate) consumer: String,
+    pub(crate) id: Hex,
+    /// Changes with each reset of the consumer; null if the worker has not been active yet.
+    pub(crate) generation: Option<Hex>,
+    /// Whether the read had items.
+    pub(crate) had_items: bool,
+}
+
+/// A number as 16 hexadecimal digits.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Hex(pub(crate) u64);
+
+impl From<Hex> for String {
+    fn from(Hex(number): Hex) -> Self {
+        format_time(number)
+    }
+}
+
+impl TryFrom<String> for Hex {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        parse_time(&text).map(Self).ok_or("expected 16 hexadecimal digits")
+    }
 }
 
 /// When `--from now` began. No wall clock is used, because one that is set back would make the
@@ -110,15 +152,15 @@ struct Entry {
 }
 
 pub(crate) fn encode(topics: &Topics, cursor: &Cursor, since: Option<&Since>) -> String {
-    encode_with(topics, cursor, since, None)
+    encode_with(topics, cursor, since, ReadState::default())
 }
 
-/// Like [`encode`], with the connectivity that a reader over HTTP knows.
+/// Like [`encode`], for a reader over HTTP.
 pub(crate) fn encode_with(
     topics: &Topics,
     cursor: &Cursor,
     since: Option<&Since>,
-    caught_up: Option<bool>,
+    ReadState { caught_up, worker }: ReadState,
 ) -> String {
     let entry = |position: Position| Entry {
         id: position.id.to_string(),
@@ -135,6 +177,7 @@ pub(crate) fn encode_with(
         sent_from: cursor.sent_from().map(|time| format_time(time.0)),
         since: since.cloned(),
         caught_up,
+        worker,
     };
     serde_json::to_string(&contents).expect("a cursor is plain data") + "\n"
 }
@@ -144,7 +187,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Saved, FormatError> {
 }
 
 /// The inverse of [`encode_with`].
-pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatError> {
+pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, ReadState), FormatError> {
     if bytes.len() > BYTES_MAX {
         return Err(FormatError::TooLarge);
     }
@@ -167,8 +210,17 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
         Err(_) => return Err(FormatError::Foreign),
     }
 
-    let Contents { topic, is_prefix, positions, read_time, sent_from, since, caught_up, .. } =
-        serde_json::from_slice(bytes).map_err(corrupt)?;
+    let Contents {
+        topic,
+        is_prefix,
+        positions,
+        read_time,
+        sent_from,
+        since,
+        caught_up,
+        worker,
+        ..
+    } = serde_json::from_slice(bytes).map_err(corrupt)?;
     let mut senders = BTreeSet::new();
     let position = |(index, entry): (usize, &Entry)| {
         let invalid = |why| FormatError::Corrupt(format!("position {} {why}", index + 1));
@@ -191,7 +243,7 @@ pub(crate) fn decode_with(bytes: &[u8]) -> Result<(Saved, Option<bool>), FormatE
     }
 
     let (topic, topic_prefix) = if is_prefix { (None, topic) } else { (topic, None) };
-    Ok(((Topics { topic, topic_prefix }, cursor, since), caught_up))
+    Ok(((Topics { topic, topic_prefix }, cursor, since), ReadState { caught_up, worker }))
 }
 
 /// Checks the strings before the parser does, which would copy them, also into its errors.

@@ -23,6 +23,8 @@ use crate::platform;
 /// The bounds of the time between two runs for the same event, which doubles.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(30);
+/// How often that pause checks whether the event is still wanted.
+const WANTED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 const EVENT: &str = "GOSSIP_EVENT";
 const ATTEMPT: &str = "GOSSIP_ATTEMPT";
@@ -83,6 +85,16 @@ impl<'a> Handler<'a> {
 
     /// Returns `false` if the command was stopped before a run succeeded.
     pub(crate) fn run_until_success(&self, job: &Job<'_>, stop: &Stop) -> bool {
+        self.run_while(job, stop, &|| true)
+    }
+
+    /// Like [`Handler::run_until_success`], but also gives up between two runs unless the job `is_wanted`.
+    pub(crate) fn run_while(
+        &self,
+        job: &Job<'_>,
+        stop: &Stop,
+        is_wanted: &dyn Fn() -> bool,
+    ) -> bool {
         let mut attempt = 1;
         let mut delay = RETRY_MIN;
         while let Err(why) = self.run(job, attempt, stop) {
@@ -93,8 +105,13 @@ impl<'a> Handler<'a> {
             }
 
             output::warn(&format!("{failure}; trying again in {}", time::span(delay)));
-            if !stop.sleep(delay) {
-                return false;
+            let retry_at = clock::monotonic() + delay;
+            while let Some(left) =
+                Some(retry_at.since(clock::monotonic())).filter(|it| !it.is_zero())
+            {
+                if !stop.sleep(left.min(WANTED_CHECK_INTERVAL)) || !is_wanted() {
+                    return false;
+                }
             }
             attempt += 1;
             delay = (delay * 2).min(RETRY_MAX);

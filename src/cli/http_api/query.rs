@@ -4,10 +4,11 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use gossip_node::consumers::Start;
 use gossip_node::http::{Body, Budget, Request};
 use gossip_node::send::SendRequest;
 use gossip_protocol::members::MEMBERS_MAX;
-use gossip_protocol::{EndAt, Topic, parse_duration};
+use gossip_protocol::{ClusterOptions, EndAt, MessageId, Topic, parse_duration};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
@@ -15,9 +16,14 @@ use super::reply::{Refusal, Status};
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
 use crate::cli::args::{ending, integer, timeout};
+use crate::cli::command::reset_consumer;
+use crate::cli::consumers;
 
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+/// A read renews its lease well within this time.
+const LEASE_MIN: Duration = Duration::from_secs(5);
+const LEASE_MAX: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Query {
@@ -29,6 +35,12 @@ pub(super) struct Query {
     pub(super) retain: bool,
     pub(super) connectivity: bool,
     pub(super) follow: bool,
+    pub(super) consumer: Option<String>,
+    pub(super) lease: Option<Duration>,
+    pub(super) ignore_partitions: bool,
+    pub(super) leave: bool,
+    pub(super) to: Option<Start>,
+    pub(super) id: Option<MessageId>,
 }
 
 pub(super) struct Parameter {
@@ -67,8 +79,7 @@ pub(super) const TIMEOUT: Parameter = Parameter {
     name: "timeout",
     schema: || json!({ "type": "string", "description": "Up to 5min, with a unit: 500ms or 1m30s." }),
     set: |query, text| {
-        let time = timeout::parse(text).or_else(|why| go_duration(text).ok_or(why))?;
-        let time = Some(time).filter(|time| *time <= TIMEOUT_MAX);
+        let time = Some(duration(text)?).filter(|time| *time <= TIMEOUT_MAX);
         time.map(|_| query.timeout = time).ok_or("the limit is 5min".into())
     },
 };
@@ -92,6 +103,52 @@ pub(super) const FOLLOW: Parameter = Parameter {
     schema: flag_schema,
     set: |query, text| flag(text).map(|it| query.follow = it),
 };
+pub(super) const CONSUMER: Parameter = Parameter {
+    name: "consumer",
+    schema: || {
+        let mut schema = topic_schema();
+        schema["minLength"] = 1.into();
+        schema["maxLength"] = ClusterOptions::NAME_BYTES_MAX.into();
+        schema
+    },
+    set: |query, text| {
+        consumers::name(text).map(|it| query.consumer = Some(it)).map_err(|why| why.to_string())
+    },
+};
+pub(super) const LEASE: Parameter = Parameter {
+    name: "lease",
+    schema: || json!({ "type": "string", "description": "From 5s to 1h, with a unit: 20s or 1m30s." }),
+    set: |query, text| {
+        let time = Some(duration(text)?).filter(|time| (LEASE_MIN..=LEASE_MAX).contains(time));
+        time.map(|_| query.lease = time).ok_or("it must be from 5s to 1h".into())
+    },
+};
+pub(super) const IGNORE_PARTITIONS: Parameter = Parameter {
+    name: "ignore-partitions",
+    schema: flag_schema,
+    set: |query, text| flag(text).map(|it| query.ignore_partitions = it),
+};
+pub(super) const LEAVE: Parameter = Parameter {
+    name: "leave",
+    schema: flag_schema,
+    set: |query, text| flag(text).map(|it| query.leave = it),
+};
+pub(super) const TO: Parameter = Parameter {
+    name: "to",
+    schema: || json!({ "type": "string", "description": "start, now, or a time as in `from`." }),
+    set: |query, text| reset_consumer::start(text).map(|it| query.to = Some(it)),
+};
+pub(super) const ID: Parameter = Parameter {
+    name: "id",
+    schema: || json!({ "type": "string", "description": "A message's id, such as 8.17@3." }),
+    set: |query, text| {
+        text.parse::<MessageId>().map(|it| query.id = Some(it)).map_err(|why| why.to_string())
+    },
+};
+
+fn duration(text: &str) -> Result<Duration, String> {
+    timeout::parse(text).or_else(|why| go_duration(text).ok_or(why))
+}
 
 /// Parses a positive duration as Go writes it, such as `1m30s` or `1.5µs`.
 fn go_duration(mut text: &str) -> Option<Duration> {
@@ -147,7 +204,8 @@ impl Query {
                 Err(_) => Err("it is not UTF-8".into()),
             };
             // No schema can say which times are in the past.
-            let is_time = [FROM.name, UNTIL.name].contains(&&*name) && !seen.contains(&index);
+            let is_time =
+                [FROM.name, UNTIL.name, TO.name].contains(&&*name) && !seen.contains(&index);
             let status = if is_time { Status::UNPROCESSABLE } else { Status::BAD_REQUEST };
             set.map_err(|why| status.refuse(format!("invalid value for '{name}'"), why))?;
             seen.push(index);

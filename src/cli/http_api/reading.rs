@@ -13,47 +13,28 @@ use std::time::Duration;
 
 use gossip_node::http::{Request, Sent, SideDoor};
 use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
-use gossip_node::{
-    Error, HANG_UP_INTERVAL, Lifetime, Offered, Outlet, Reader, SharedPayloads, hang_up_interval,
-};
+use gossip_node::{Error, Lifetime, Offered, Outlet, Reader};
 use gossip_protocol::{Connectivity, Cursor, Item, StartAt};
-use schemars::JsonSchema;
 use serde_json::json;
 
+use super::page::{Page, Patience};
 use super::query::{DEFAULT_TIMEOUT, Query, body};
 use super::reply::{self, Refusal, Reply, Status};
-use super::{Api, pieces, until};
+use super::{Api, pieces, until, working};
 use crate::api;
 use crate::cli::args::beginning::Beginning;
 use crate::cli::args::topics::Topics;
-use crate::cli::follow::cursor_format::{self, Contents, Since};
+use crate::cli::follow::cursor_format::{self, ReadState, Since};
 use crate::cli::render::escape;
 use crate::cli::render::item::value_json;
 use crate::cli::values::Lacking;
 
-/// The least time that a read gives the node, and all that it waits with `from=now`.
-const READ_TIME_MIN: Duration = Duration::from_millis(50);
-
-/// A batch of a subscription.
-#[derive(JsonSchema)]
-#[expect(dead_code, reason = "`read` writes it in pieces")]
-pub(super) struct Read {
-    /// The next messages and gaps, and any change of connectivity; empty after the timeout.
-    items: Vec<api::Followed>,
-    /// The body of the next request. Save it once all items are handled.
-    cursor: Contents,
-    /// With `until=now`: whether the cursor has passed all messages that the node knew of at this read.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    at_end: Option<bool>,
-}
-
 /// What a subscription selects, and where it begins.
-struct Selection {
-    topics: Topics,
-    start: StartAt,
+pub(super) struct Selection {
+    pub(super) topics: Topics,
+    pub(super) start: StartAt,
     since: Option<Since>,
-    /// The connectivity that the client knows.
-    caught_up: Option<bool>,
+    pub(super) state: ReadState,
 }
 
 /// Lets the node's loop write a lone item to a stream, which saves a switch of threads.
@@ -70,7 +51,7 @@ impl Outlet for StreamOutlet {
     }
 }
 
-fn reader(
+pub(super) fn reader(
     api: &Api,
     query: &Query,
     topics: &Topics,
@@ -101,7 +82,7 @@ fn reader(
     Ok(reader)
 }
 
-fn connectivity_line(is_caught_up: bool) -> String {
+pub(super) fn connectivity_line(is_caught_up: bool) -> String {
     reply::json(&if is_caught_up { api::Followed::CaughtUp } else { api::Followed::CutOff })
 }
 
@@ -135,9 +116,13 @@ pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<
 }
 
 pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
-    let Selection { topics, start, since, caught_up } = selection(api, query, request)?;
+    let selection = selection(api, query, request)?;
     // Every read returns a cursor, even if it begins without one.
     until::check(query, &StartAt::Cursor(Cursor::default()))?;
+    if let Some(name) = consumer_of(query, &selection)? {
+        return working::read(api, query, request, &name, selection);
+    }
+    let Selection { topics, start, since, state } = selection;
 
     // Until it has a cursor for "now", a client would lose messages with its connection.
     let timeout = if start == StartAt::Now {
@@ -145,55 +130,34 @@ pub(super) fn read(api: &Api, query: &Query, request: &mut Request) -> Result<Re
     } else {
         query.timeout.unwrap_or(DEFAULT_TIMEOUT)
     };
-    let mut cursor =
+    let cursor =
         if let StartAt::Cursor(saved) = &start { saved.clone() } else { Cursor::default() };
+    let mut page = Page::new(cursor, state.caught_up);
     let mut reader = reader(api, query, &topics, start, since.as_ref(), Lifetime::Request)?;
 
-    let began = clock::monotonic();
-    let deadline = began + timeout.max(READ_TIME_MIN);
-    let left = || deadline.since(clock::monotonic());
-    let (mut items, mut shared) = (Vec::new(), SharedPayloads::new());
-    let (change, is_at_end) = loop {
-        let wait = left().min(hang_up_interval(clock::monotonic().since(began)));
-        let (batch, payloads) = reader.read_shared(wait).ok_or(Error::Stopped)?;
-        batch.items.iter().for_each(|item| cursor.advance(item));
-        let is_at_end = batch.is_last();
-        cursor.extend(batch.skipped);
-        items.extend(batch.items);
-        shared.extend(payloads);
-
-        // The next request could not use what this one has loaded.
-        let state = batch.connectivity.map(|state| state == Connectivity::CaughtUp);
-        let change = state.filter(|_| state != caught_up);
-        if change.is_none() && reader.has_loaded() {
-            continue;
+    let patience = Patience::new(timeout);
+    loop {
+        page.fill(&mut reader, patience.step())?;
+        if page.has_news() || patience.step().is_zero() || patience.has_client_left(request) {
+            break;
         }
-
-        let has_news = !items.is_empty() || change.is_some() || is_at_end;
-        // The check may take time, which a read that can be answered at once must not lose.
-        let has_left =
-            || began + HANG_UP_INTERVAL <= clock::monotonic() && request.client().has_left();
-        if has_news || left().is_zero() || has_left() {
-            break (change, is_at_end);
-        }
-    };
+    }
     drop(reader);
 
-    let cursor = cursor_format::encode_with(&topics, &cursor, since.as_ref(), change.or(caught_up));
-    Reply::in_pieces(request, |to| {
-        write!(to, r#"{{"format":{},"items":["#, api::FORMAT)?;
-        let mut separator = "";
-        for item in &items {
-            to.write_all(separator.as_bytes())?;
-            pieces::write_item(to, item, &shared)?;
-            separator = ",";
-        }
-        if let Some(is_caught_up) = change {
-            write!(to, "{separator}{}", connectivity_line(is_caught_up).trim_end())?;
-        }
-        let at_end = query.until.map(|_| format!(r#","at_end":{is_at_end}"#)).unwrap_or_default();
-        Ok(writeln!(to, r#"],"cursor":{}{at_end}}}"#, cursor.trim_end())?)
-    })
+    let state = ReadState { caught_up: page.caught_up(), worker: None };
+    let cursor = cursor_format::encode_with(&topics, &page.cursor, since.as_ref(), state);
+    page.write(query, request, &cursor, None)
+}
+
+/// Returns the consumer that a read works for, which its cursor remembers.
+fn consumer_of(query: &Query, selection: &Selection) -> Result<Option<String>, Refusal> {
+    let posted = selection.state.worker.as_ref().map(|worker| &worker.consumer);
+    let name = query.consumer.as_ref().or(posted);
+    if name.is_none() && (query.lease.is_some() || query.leave || query.ignore_partitions) {
+        let why = "lease, leave and ignore-partitions need a consumer";
+        return Err(Status::UNPROCESSABLE.refuse("conflicting parameters", why));
+    }
+    Ok(name.cloned())
 }
 
 fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selection, Refusal> {
@@ -213,16 +177,27 @@ fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selectio
         let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
         // Only a subscription with a cursor dates it.
         let start = from.cursor().map_or(StartAt::Now, StartAt::Cursor);
-        return Ok(Selection { topics: query.topics.clone(), start, since, caught_up: None });
+        return Ok(Selection {
+            topics: query.topics.clone(),
+            start,
+            since,
+            state: ReadState::default(),
+        });
     }
 
     let why = match cursor_format::decode_with(body) {
         Ok(((topics, ..), _)) if query.topics.start().is_some() && topics != query.topics => {
             format!("it follows {topics}, and has skipped all others")
         }
-        Ok(((topics, cursor, since), caught_up)) => {
-            let caught_up = caught_up.filter(|_| query.connectivity);
-            return Ok(Selection { topics, start: StartAt::Cursor(cursor), since, caught_up });
+        Ok((_, state))
+            if query.consumer.is_some()
+                && query.consumer.as_ref() != state.worker.as_ref().map(|it| &it.consumer) =>
+        {
+            "it is not from a read of this consumer".into()
+        }
+        Ok(((topics, cursor, since), mut state)) => {
+            state.caught_up = state.caught_up.filter(|_| query.connectivity);
+            return Ok(Selection { topics, start: StartAt::Cursor(cursor), since, state });
         }
         Err(error) => error.to_string(),
     };

@@ -3,14 +3,14 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use gossip_node::hang_up_interval;
 use gossip_node::http::{Request, Response};
 use gossip_node::runtime::clock;
+use gossip_node::{ConsumerError, hang_up_interval};
 use gossip_protocol::{Refused, RetainError, members};
 
 use crate::api::Document;
-use crate::cli::Error;
 use crate::cli::render::escape;
+use crate::cli::{Error, consumers};
 
 /// An idle stream sends a space this often. JSON allows it before the next line. A stream with a
 /// timeout sends none, because it may have no next line.
@@ -116,6 +116,7 @@ impl Status {
         "reuse a topic, or raise the limit id-ranges-max on all nodes, by 10 for each topic",
     );
     const NO_ROOM: Self = Self::new("409 Conflict", "shorten the value, or clear other values");
+    const CONFLICT: Self = Self::new("409 Conflict", SEE_DOCUMENT);
     const NO_TABLE: Self = Self::new("409 Conflict", "run the nodes with `--member-table on`");
     pub(super) const TOO_LARGE: Self = Self::new("413 Content Too Large", "send less at a time");
     pub(super) const UNSUPPORTED_ENCODING: Self =
@@ -171,13 +172,24 @@ impl From<gossip_node::Error> for Refusal {
             E::Storage(_) => Status::NO_STORAGE,
             E::Refused(Refused::TooLong { .. }) => Status::TOO_LARGE,
             E::Members(members::Error::Off) => Status::NO_TABLE,
-            E::Refused(Refused::Empty) | E::Retain(RetainError::NoTopic) | E::Members(_) => {
-                Status::UNPROCESSABLE
-            }
+            E::Consumer(error) => consumer_status(error),
+            E::Refused(Refused::Empty | Refused::ReservedTopic)
+            | E::Retain(RetainError::NoTopic)
+            | E::Members(_) => Status::UNPROCESSABLE,
             E::Retain(RetainError::TooManyTopics { .. }) => Status::NO_TOPIC,
             E::Retain(_) => Status::NO_ROOM,
             _ => Status::UNAVAILABLE,
         };
         status.refuse("the node refused the request", &error)
     }
+}
+
+fn consumer_status(error: &ConsumerError) -> Status {
+    let status = match error {
+        ConsumerError::NotFound => Status::NOT_FOUND,
+        ConsumerError::NotCaughtUp => Status::UNAVAILABLE,
+        ConsumerError::InvalidName | ConsumerError::InvalidStart => return Status::UNPROCESSABLE,
+        _ => Status::CONFLICT,
+    };
+    status.advising(consumers::advice(error))
 }

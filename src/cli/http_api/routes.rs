@@ -3,11 +3,12 @@
 use schemars::json_schema;
 
 use super::query::{
-    CONNECTIVITY, FOLLOW, FROM, Parameter, REPLICAS, RETAIN, TIMEOUT, TOPIC, TOPIC_PREFIX, UNTIL,
+    CONNECTIVITY, CONSUMER, FOLLOW, FROM, ID, IGNORE_PARTITIONS, LEASE, LEAVE, Parameter, REPLICAS,
+    RETAIN, TIMEOUT, TO, TOPIC, TOPIC_PREFIX, UNTIL,
 };
 use super::reply::Reply;
 use super::route::{Content, Route, json, lines};
-use super::{batches, members, openapi, reading, sending};
+use super::{batches, consumers, members, openapi, page, reading, sending};
 use crate::api;
 use crate::cli::follow::cursor_format::Contents;
 
@@ -24,6 +25,7 @@ const SEND_TIMEOUT: (Parameter, &str) =
 const WITH_CONNECTIVITY: (Parameter, &str) =
     (CONNECTIVITY, "Also report when the node is cut off, and when it has caught up.");
 const STREAM_TIMEOUT: (Parameter, &str) = (TIMEOUT, "End the stream after this time.");
+const CHANGED_CONSUMER: (Parameter, &str) = (CONSUMER, "The consumer's name, which is required.");
 
 pub(super) const ROUTES: &[Route] = &[
     Route {
@@ -102,11 +104,65 @@ pub(super) const ROUTES: &[Route] = &[
             (TIMEOUT, "Answer without items after this time: 10s by default."),
             WITH_CONNECTIVITY,
             (UNTIL, "Only `now`: do not wait for new messages, and report `at_end`."),
+            (
+                CONSUMER,
+                "Work for this named consumer, whose position the cluster keeps. Posting a cursor acknowledges its items.",
+            ),
+            (
+                LEASE,
+                "How long the worker stays active after this response, without another request: 1min by default.",
+            ),
+            (IGNORE_PARTITIONS, "Let the worker go on in the smaller side of a partition."),
+            (LEAVE, "Only acknowledge the cursor, and let another worker take over at once."),
         ],
         takes: Some((json::<Option<Contents>>(), false)),
-        returns: &[json::<reading::Read>()],
+        returns: &[json::<page::Read>()],
         partial: None,
         handle: reading::read,
+    },
+    Route {
+        method: "GET",
+        path: "/v1/consumers",
+        name: "getConsumers",
+        summary: "Lists the named consumers, with their workers and their lag",
+        parameters: &[],
+        takes: None,
+        returns: &[json::<api::ConsumerList>()],
+        partial: None,
+        handle: consumers::list,
+    },
+    Route {
+        method: "DELETE",
+        path: "/v1/consumers",
+        name: "removeConsumer",
+        summary: "Deletes a named consumer that has no workers",
+        parameters: &[CHANGED_CONSUMER],
+        takes: None,
+        returns: &[json::<api::ConsumerChanged>()],
+        partial: None,
+        handle: consumers::remove,
+    },
+    Route {
+        method: "POST",
+        path: "/v1/consumers/reset",
+        name: "resetConsumer",
+        summary: "Moves a named consumer, also while its workers run",
+        parameters: &[CHANGED_CONSUMER, (TO, "The new position, which is required.")],
+        takes: None,
+        returns: &[json::<api::ConsumerChanged>()],
+        partial: None,
+        handle: consumers::reset,
+    },
+    Route {
+        method: "POST",
+        path: "/v1/consumers/skip",
+        name: "skipMessage",
+        summary: "Makes a named consumer leave out one message",
+        parameters: &[CHANGED_CONSUMER, (ID, "The message, which is required.")],
+        takes: None,
+        returns: &[json::<api::ConsumerChanged>()],
+        partial: None,
+        handle: consumers::skip,
     },
     Route {
         method: "GET",

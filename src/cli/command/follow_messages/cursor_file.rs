@@ -17,6 +17,7 @@ use gossip_node::runtime::clock;
 use gossip_protocol::{Cursor, Monotonic};
 use rustix::io::Errno;
 
+use super::synced_output::SyncedOutput;
 use crate::cli::Error;
 use crate::cli::args::topics::Topics;
 use crate::cli::follow::cursor_format::{self, BYTES_MAX, FormatError, Since};
@@ -37,9 +38,7 @@ pub(super) struct CursorFile {
     saved: Option<Cursor>,
     since: Option<Since>,
     checked_at: Monotonic,
-    /// Why stdout could not be synced. The kernel reports lost data only once, so a later sync that
-    /// succeeds proves nothing.
-    output_error: Option<Errno>,
+    output: SyncedOutput,
     /// `FILE.lock`. A lock on the file itself would be lost with the first rename.
     lock: File,
 }
@@ -66,7 +65,7 @@ impl CursorFile {
                 saved: saved.clone(),
                 since,
                 checked_at,
-                output_error: None,
+                output: SyncedOutput::default(),
                 lock,
             },
             saved,
@@ -119,18 +118,7 @@ impl CursorFile {
             ));
         }
 
-        // Output that goes to a file must reach the disk first. A pipe or terminal has no sync.
-        let is_loss = |error: &Errno| ![Errno::INVAL, Errno::NOTSUP, Errno::BADF].contains(error);
-        let sync = || rustix::io::retry_on_intr(&sync_output).err().filter(is_loss);
-        self.output_error = self.output_error.or_else(sync);
-        if let Some(error) = self.output_error {
-            return Err(Error::failed(
-                "cannot sync the output to disk",
-                io::Error::from(error).to_string(),
-                "check that disk and run the command again; the cursor has not advanced",
-            ));
-        }
-
+        self.output.sync_with(sync_output)?;
         replace(&self.path, &text).map_err(|error| Error::file("write", &self.path, &error))?;
         self.saved = Some(cursor.clone());
         Ok(())

@@ -90,6 +90,11 @@ impl Pipe {
         Self { gauge, written: 0, taken: 0, lines: VecDeque::new() }
     }
 
+    /// Returns how many of the written lines are not handled.
+    pub(super) fn pending_lines(&self) -> u64 {
+        self.lines.len() as u64
+    }
+
     pub(super) fn on_written(&mut self, bytes: usize) {
         self.written += bytes as u64;
     }

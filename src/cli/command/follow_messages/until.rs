@@ -18,14 +18,14 @@ pub(super) struct Progress {
 pub(super) fn check(args: &Args) -> Result<(), Error> {
     let Some(end) = args.until else { return Ok(()) };
     let start = match args.beginning().start_at() {
-        start if start == StartAt::Retained || args.cursor.is_none() => start,
+        start if start == StartAt::Retained || !args.keeps_position() => start,
         _ => StartAt::Cursor(Default::default()),
     };
 
     gossip_node::check_end(&start, end).map_err(|why| {
         let next = match start {
             StartAt::Retained => "`gossip get-retained` prints the current values and exits",
-            StartAt::Cursor(_) => "use --until now, or leave out --cursor",
+            StartAt::Cursor(_) => "use --until now, or leave out --cursor and --consumer",
             _ => "give --until a later time; 2h means two hours ago, and +2h in two hours",
         };
         Error::usage("cannot use this --until", why, next)
