@@ -97,10 +97,14 @@ fn alerts_use_only_exported_series() {
     let [listen, api, port] = [1, 2, 3].map(|offset| lab.ports_origin() + offset);
     let line = format!(
         "run-node --listen 127.0.0.1:{listen} --key-file my.key --metrics {port} --api {api} \
-         --api-token-file api.token"
+         --api-token-file api.token --timing discovery-time=500ms"
     );
     let node = lab.command(&line).spawn().unwrap();
     wait_for("the node to be healthy", || get(port, "/health").0 == 200);
+    // The series of consumers exist only once there is a consumer, and the node knows its lag.
+    lab.ok("follow-messages local --consumer billing --until now");
+    let has_lag = || get(port, "/metrics").1.contains("\ngossip_consumer_lag_seconds{");
+    wait_for("the consumer's lag", has_lag);
     let (_, exported) = get(port, "/metrics");
     signal(node.id().try_into().unwrap(), Signal::INT);
     finish(node);

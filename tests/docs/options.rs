@@ -30,7 +30,7 @@ const GUIDES: [(&str, &str); 27] = [
     ("partition-wait", "embed/reading.md#waiting-through-a-partition"),
     ("retention-age", "embed/sending.md#retention"),
     ("slow-peers", "embed/sending.md#when-a-send-waits"),
-    ("spool-bytes-max", "embed/reading.md#slow-consumers"),
+    ("spool-bytes-max", "embed/reading.md#slow-followers"),
     ("strategy", "operate/deployment.md#choosing-a-strategy"),
     ("tag", "embed/values-and-members.md#tags"),
     ("timing", "reference/limits.md#limits-and-timings-that-you-can-set"),

@@ -2,9 +2,9 @@
 //!
 //! A transcript is a block fenced as `console`. Its commands run in order and must print the lines
 //! shown. Values that vary between runs are ignored: seeds, times, pids, the order of a message's
-//! paths, and the nodes on a path (but not its hop count). A line `...` matches any number of lines.
-//! Each test has its own ports, so they are renumbered in the output to start at 7000, as in the
-//! documents.
+//! paths, the nodes on a path (but not its hop count), and a consumer's lag in time. A line `...`
+//! matches any number of lines. Each test has its own ports, so they are renumbered in the output to
+//! start at 7000, as in the documents.
 
 use std::fs;
 use std::path::Path;
@@ -170,7 +170,12 @@ fn normalise(line: &str, is_seeded: bool) -> String {
             && !word.contains(char::is_alphabetic)
             && word.starts_with(|c: char| c.is_ascii_digit() || c == '+')
             && !word.starts_with("127.");
-        let varies = is_seed || is_pid || is_latency || is_latency_unit || is_date_or_time;
+        // In a row of `list-consumers`, the lag in time follows the number of messages.
+        let is_lag = ["message", "messages"].contains(&previous)
+            && line.contains(&format!("{previous}  "))
+            && word.parse::<f64>().is_ok();
+        let varies =
+            is_seed || is_pid || is_latency || is_latency_unit || is_date_or_time || is_lag;
         words.push(if varies { "#".into() } else { word.into() });
     }
     words.join(" ")
@@ -305,6 +310,11 @@ fn readme_transcripts() {
 #[ignore = "needs Graphviz"]
 fn tour_transcripts() {
     check_transcripts("docs/learn/tour.md", 40);
+}
+
+#[test]
+fn consumers_transcripts() {
+    check_transcripts("docs/embed/consumers.md", 10);
 }
 
 #[test]
