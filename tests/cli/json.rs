@@ -128,6 +128,7 @@ fn session(lab: &Lab) -> Vec<Printed> {
     printed.push(Printed::new("NetworkShown", "show-network", lab.json("show-network")));
     printed.push(Printed::new("MemberList", "list-members", lab.json("list-members")));
     printed.push(Printed::new("NodeChanged", "set-tags", lab.json("set-tags 1 role=db")));
+    printed.extend(consumer_session(lab));
 
     // A second node joins and leaves, so that there is a member to follow and then to forget.
     let mut follow = lab.command("follow-members 1 --json --mark-listed").spawn().unwrap();
@@ -157,6 +158,24 @@ fn session(lab: &Lab) -> Vec<Printed> {
         finish(node).stdout.lines().map(|line| Printed::new("Event", "run-node", parse(line))),
     );
     printed
+}
+
+/// Creates a consumer on node 1, which has one message, and runs the commands that list and change it.
+fn consumer_session(lab: &Lab) -> Vec<Printed> {
+    let handled = lab.json("follow-messages 1 --consumer billing --count 1");
+    let waiting = lab.ok("send-message 1 plum");
+    let skip = format!("skip-message {} --consumer billing", waiting.trim());
+
+    // The node may not yet have noticed that the worker has left.
+    let list = lab.until("list-consumers", |list| list["consumers"][0]["workers"] == json!([]));
+    let changed = |command, line: &str| Printed::new("ConsumerChanged", command, lab.json(line));
+    vec![
+        Printed::new("Followed", "follow-messages", handled),
+        Printed::new("ConsumerList", "list-consumers", list),
+        changed("skip-message", &skip),
+        changed("reset-consumer", "reset-consumer billing --to start"),
+        changed("remove-consumer", "remove-consumer billing"),
+    ]
 }
 
 #[test]

@@ -12,11 +12,15 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
-/// Checks that both systemd units below `directory` start `program`.
+/// Checks that the systemd units below `directory` start `program`.
 fn assert_units_start(directory: &Path, program: &str) {
-    for unit in ["share/systemd/user/gossip-node@.service", "lib/systemd/system/gossip.service"] {
+    for (unit, command) in [
+        ("share/systemd/user/gossip-node@.service", "run-node"),
+        ("lib/systemd/system/gossip.service", "run-node"),
+        ("lib/systemd/system/gossip-worker@.service", "follow-messages"),
+    ] {
         let text = fs::read_to_string(directory.join(unit)).unwrap();
-        assert!(text.contains(&format!("\nExecStart={program} run-node")), "{unit}: {text}");
+        assert!(text.contains(&format!("\nExecStart={program} {command}")), "{unit}: {text}");
     }
 }
 

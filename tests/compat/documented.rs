@@ -61,9 +61,10 @@ mod node {
     use gossip_node::protocol::{Effect, FaultRule, Spreading};
     use gossip_node::strategy::register;
     use gossip_node::{
-        AsyncHandle, Batch, Builder, Connectivity, Cursor, Encryption, Error, Gap, Handle, Item,
-        Key, Keys, Limits, Message, MessageId, NodeId, Reader, Refused, RetainError, ShutdownError,
-        SpawnError, Stamp, StartAt, StorageError, StorageFailure, Subscription, Update, members,
+        AsyncHandle, AsyncWorker, Batch, Builder, Connectivity, Consumer, Cursor, Encryption,
+        Error, Gap, Handle, Item, Key, Keys, Limits, Message, MessageId, NodeId, Reader, Refused,
+        RetainError, ShutdownError, SpawnError, Stamp, StartAt, StorageError, StorageFailure,
+        Subscription, Update, Worker, members,
     };
 
     use super::Fallible;
@@ -119,6 +120,20 @@ mod node {
         Ok(())
     }
 
+    fn consuming(node: &Handle, id: MessageId, timeout: Duration) -> Result<(), Error> {
+        let consumer = Consumer::named("billing").topic("orders").start_at(StartAt::Now);
+        let mut worker: Worker = node.consume(consumer.ignore_partitions(true))?;
+        let _: Option<Item> = worker.next(timeout)?;
+        worker.commit()?;
+        worker.rewind();
+
+        let _ = node.consumers()?.into_iter().map(|it| (it.name, it.workers, it.lag));
+        node.reset_consumer("billing", StartAt::Beginning)?;
+        node.skip_message("billing", id)?;
+        exist!(Error::Consumer);
+        node.remove_consumer("billing")
+    }
+
     fn operating(node: &Handle, keys: Keys) -> Result<(), Error> {
         let table: members::Table = node.member_table()?;
         let _ = (table.live().count(), table.is_complete, node.info()?.node);
@@ -147,6 +162,10 @@ mod node {
         node.flush().await?;
 
         let _updates = node.subscribe_from(Some("topic"), StartAt::Now).await?;
+        let mut worker: AsyncWorker = node.consume(Consumer::named("billing")).await?;
+        let _: Item = worker.next().await?;
+        worker.commit().await?;
+
         exist!(Update::Message, Update::Gap, Update::Connectivity, AsyncHandle::blocking);
         Ok(node.shutdown().await?)
     }
