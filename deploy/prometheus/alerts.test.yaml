@@ -28,6 +28,8 @@ tests:
         values: 0x9 stale 0x14
       - series: gossip_is_caught_up{job="gossip",instance="a",node="1"}
         values: 1x9 stale 0x1 1x12
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="a",node="1",consumer="billing"}
+        values: 1x9 stale _ 8 1x12
       - series: gossip_senders_held{job="gossip",instance="a",node="1"}
         values: 0x9 stale 0x2 1 0x10
       - series: gossip_api_responses_total{job="gossip",instance="a",node="1",method="POST",route="/v1/lines",status="200"}
@@ -203,6 +205,54 @@ tests:
           - { labels: '{alertname="GossipFollowerBehind",instance="a"}', value: 1 }
           - { labels: '{alertname="GossipFollowerBehind",instance="b"}', value: 1 }
 
+  # Node b restarts at minute 4 with a new number, c is cut off from minute 8, and a lacks the waiting
+  # messages. The worker of billing returns at minute 10. The other cluster has a healthy consumer of
+  # that name, and one that is stuck.
+  - name: a consumer that is behind fires once, whichever nodes report it
+    interval: 1m
+    input_series:
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="a",node="1",consumer="billing"}
+        values: 0x13
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="b",node="2",consumer="billing"}
+        values: 0+60x3 stale
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="b",node="4",consumer="billing"}
+        values: _x5 300+60x4 0x3
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="c",node="3",consumer="billing"}
+        values: 0+60x7 stale
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="a",node="1",consumer="shipping"}
+        values: 20x13
+      - series: gossip_consumer_lag_seconds{job="gossip-eu",instance="d",node="1",consumer="billing"}
+        values: 0x13
+      - series: gossip_consumer_lag_seconds{job="gossip-eu",instance="d",node="1",consumer="shipping"}
+        values: 0x2 60+60x10
+    promql_expr_test:
+      - expr: count by (alertname, job, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: count by (alertname, job, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - { labels: '{alertname="GossipConsumerBehind",job="gossip",consumer="billing"}', value: 1 }
+      - expr: count by (alertname, job, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="GossipConsumerBehind",job="gossip",consumer="billing"}', value: 1 }
+          - { labels: '{alertname="GossipConsumerBehind",job="gossip-eu",consumer="shipping"}', value: 1 }
+      - expr: count by (alertname, job, consumer) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - { labels: '{alertname="GossipConsumerBehind",job="gossip-eu",consumer="shipping"}', value: 1 }
+
+  - name: a consumer that replays a day within a minute is silent
+    interval: 1m
+    input_series:
+      - series: gossip_consumer_lag_seconds{job="gossip",instance="a",node="1",consumer="billing"}
+        values: 0x4 86400 0x4
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[10m])
+        eval_time: 10m
+        exp_samples: []
+
   - name: a history that its disk limits fires until there is room
     interval: 1m
     input_series:
@@ -286,6 +336,10 @@ tests:
       - series: gossip_api_responses_total{job="gossip",instance="stray",node="3",method="other",route="other",status="503"}
         values: _x5 1+5x10
       - series: gossip_api_responses_total{job="gossip",instance="reader",node="4",method="POST",route="/v1/reads",status="422"}
+        values: _x5 1+5x10
+      - series: gossip_api_responses_total{job="gossip",instance="operator",node="5",method="POST",route="/v1/consumers/reset",status="404"}
+        values: _x5 1+5x10
+      - series: gossip_api_responses_total{job="gossip",instance="operator",node="5",method="POST",route="/v1/consumers/skip",status="503"}
         values: _x5 1+5x10
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})

@@ -85,6 +85,15 @@ groups:
         annotations:
           summary: "A follower of {{ $labels.instance }} is stuck or too slow"
 
+      # Every node reports every consumer, with or without workers, unless the node is cut off. This
+      # takes the highest lag, because a node that lacks the waiting messages reports too little.
+      - alert: GossipConsumerBehind
+        expr: max by (job, consumer) (gossip_consumer_lag_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The consumer {{ $labels.consumer }} of {{ $labels.job }} has no worker, or one that is stuck or too slow"
+
       - alert: GossipPartitionWait
         expr: gossip_partition_waits > 0
         for: 1m
@@ -101,12 +110,13 @@ groups:
 
       # Most log shippers drop a batch after one 4xx. A series begins with its first response, so the
       # three lines are those of GossipMessagesLost. A post to a wrong path has the route `other`.
+      # Reads and changes to consumers send no message, so their refusal loses none.
       - alert: GossipPostsRefused
         expr: |
-          increase(gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}[5m]) > 0
-            or (gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}
+          increase(gossip_api_responses_total{method="POST", route!~"/v1/(reads|consumers.*)", status=~"4.."}[5m]) > 0
+            or (gossip_api_responses_total{method="POST", route!~"/v1/(reads|consumers.*)", status=~"4.."}
               unless last_over_time(gossip_api_responses_total[5m] offset 5m))
-            or (gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"4.."}
+            or (gossip_api_responses_total{method="POST", route!~"/v1/(reads|consumers.*)", status=~"4.."}
               and ignoring (method, route, status) resets(gossip_datagrams_sent_total[5m]) > 0)
         labels: { severity: critical }
         annotations:
@@ -116,7 +126,7 @@ groups:
       - alert: GossipPostsFailing
         expr: |
           sum without (method, route, status) (
-            increase(gossip_api_responses_total{method="POST", route!="/v1/reads", status=~"5.."}[2m])
+            increase(gossip_api_responses_total{method="POST", route!~"/v1/(reads|consumers.*)", status=~"5.."}[2m])
           ) > 0
         for: 3m
         labels: { severity: warning }
