@@ -5,6 +5,7 @@ import os
 import secrets
 import shlex
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -26,6 +27,14 @@ PATIENCE_S = 120
 BUILD_PATIENCE_S = 1800
 # Unknown names are looked up on the container's own loopback, so that no query leaves it.
 NO_UPSTREAM_DNS = ("--dns", "127.0.0.1", "--dns-search", ".")
+# A worker's handler. It works on the order `slow` until the file `release` exists beside its log.
+HANDLER = """\
+#!/bin/sh
+read -r order
+echo "began $order" >> {directory}/log
+until [ "$order" != slow ] || [ -e {directory}/release ]; do sleep 0.1; done
+echo "charged $order" >> {directory}/log
+"""
 
 
 class CheckError(Exception):
@@ -93,6 +102,14 @@ def for_each(items: Iterable[T], action: Callable[[T], R]) -> list[R]:
         return list(pool.map(action, items))
 
 
+def free_ports(count: int) -> list[int]:
+    with ExitStack() as stack:
+        servers = [
+            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
+        ]
+        return [server.getsockname()[1] for server in servers]
+
+
 def apt_install(packages: Mapping[str, str]) -> None:
     """Installs the package of each program that is missing."""
     missing = [package for program, package in packages.items() if not shutil.which(program)]
@@ -120,6 +137,26 @@ def check_members(document: Any, names: Iterable[str]) -> None:
     """Checks that a member list is complete, and that exactly these nodes are alive."""
     alive = sorted(member["name"] for member in document["members"] if member["state"] == "alive")
     check(document["complete"] and alive == sorted(names), f"unexpected members: {document}")
+
+
+def worker_states(document: Any) -> dict[str, str]:
+    """Returns the state of each worker in a list of one consumer, by the name of its node."""
+    consumers = document["consumers"]
+    check(len(consumers) == 1, f"expected one consumer: {document}")
+    return {worker["name"]: worker["state"] for worker in consumers[0]["workers"]}
+
+
+def await_active(list_consumers: Callable[[], Any], names: Iterable[str]) -> str:
+    """Waits until each of these nodes has a worker, and returns the one whose worker is active."""
+    expected = sorted(names)
+
+    def probe() -> str:
+        states = worker_states(list_consumers())
+        active = [name for name, state in states.items() if state == "active"]
+        check(sorted(states) == expected and len(active) == 1, f"the workers are {states}")
+        return active[0]
+
+    return eventually(probe)
 
 
 def show_logs(containers: Iterable[str]) -> None:

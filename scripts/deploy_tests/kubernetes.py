@@ -9,7 +9,7 @@ import copy
 import json
 import os
 import secrets
-import socket
+import shutil
 import subprocess
 import sys
 from contextlib import ExitStack
@@ -18,21 +18,28 @@ from typing import Any
 
 from .harness import (
     DEPLOY,
+    HANDLER,
     CheckError,
     Lab,
     Word,
     attempt,
+    await_active,
     check,
     check_members,
     conda_install,
     eventually,
+    free_ports,
     gossip,
     run,
+    show_logs,
     step,
 )
 
 VERSION = "1.34"
 EXPERIMENT = 'topology = "random 3"\nnum-nodes = 20\nseeds = 16\n'
+ADDRESS = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
+# The longest that a stopping node hands over its messages.
+HANDOVER_S = 8
 HTTP_GET = """
 import http.client, sys
 connection = http.client.HTTPConnection(sys.argv[1], int(sys.argv[2]), timeout=5)
@@ -45,14 +52,6 @@ def install() -> Path:
     """Returns a directory with etcd, the control plane and kubectl."""
     packages = [f"kubernetes-server={VERSION}", f"kubernetes-client={VERSION}", "etcd"]
     return conda_install(f"kubernetes-{VERSION}", *packages)
-
-
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        servers = [
-            stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
-        ]
-        return [server.getsockname()[1] for server in servers]
 
 
 class ControlPlane:
@@ -171,18 +170,25 @@ class ControlPlane:
             (directory / name).chmod(mode)
         return directory
 
-    def docker_arguments(self, pod: Any, image: str) -> list[str]:
-        """Translates a Pod to the arguments of `docker run`."""
+    def docker_arguments(self, pod: Any, image: str, kind: str = "containers") -> list[str]:
+        """Translates a Pod's only container of a kind to the arguments of `docker run`."""
         spec = pod["spec"]
-        [container], context = spec["containers"], spec["securityContext"]
+        [container], context = spec[kind], spec["securityContext"]
         check(container["imagePullPolicy"] == "IfNotPresent", "a local image would not be used")
         check(container["securityContext"]["readOnlyRootFilesystem"], "the root is writable")
         words = ["--read-only", "--cap-drop=ALL", "--security-opt=no-new-privileges"]
         words += [f"--user={context['runAsUser']}:{context['runAsGroup']}", "--no-healthcheck"]
-        words += [f"--group-add={context['fsGroup']}", f"--hostname={spec['hostname']}"]
+        words.append(f"--group-add={context['fsGroup']}")
+        # The first container to start makes the namespaces that the other shares.
+        if kind == "initContainers" or "initContainers" not in spec:
+            words += [f"--hostname={spec['hostname']}", "--ipc=shareable"]
         volumes = {volume["name"]: volume for volume in spec["volumes"]}
         for mount in container["volumeMounts"]:
             source = self.volume(volumes[mount["name"]], context["fsGroup"])
+            if "subPath" in mount:
+                source /= mount["subPath"]
+                source.mkdir(exist_ok=True)
+                source.chmod(0o2775)
             access = "ro" if mount.get("readOnly") else "rw"
             words.append(f"--volume={source}:{mount['mountPath']}:{access}")
         command = container["command"]
@@ -210,8 +216,8 @@ def check_admission(plane: ControlPlane, pod: Any) -> None:
 
 
 def check_probes(pod: Any, address: str, *prefix: str) -> None:
-    """Sends a Pod's probes to `address`, from a process that the command `prefix` starts."""
-    [container] = pod["spec"]["containers"]
+    """Sends a node's probes to `address`, from a process that the command `prefix` starts."""
+    [container] = pod["spec"].get("initContainers", pod["spec"]["containers"])
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     for probe in ("livenessProbe", "readinessProbe"):
         request = container[probe]["httpGet"]
@@ -227,7 +233,8 @@ def check_published(plane: ControlPlane, service: str, addresses: list[str]) -> 
     check(sorted(published) == sorted(addresses), f"the Service publishes {published}")
 
 
-def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
+def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack, network: str) -> str:
+    """Returns the container of a node."""
     step("the StatefulSet's Pods are admitted, and a violating Pod is not")
     key = plane.directory / "cluster.key"
     run(lab.program, "new-key", key)
@@ -239,17 +246,16 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     step("their containers form a cluster and answer the probes over IPv4 and IPv6")
     service = pods[0]["spec"]["subdomain"]
     check(plane.get("service", service)["spec"]["clusterIP"] == "None", "no headless Service")
-    network = [f"--network={lab.network(stack, 'pods')}", f"--network-alias={service}"]
+    options = [f"--network={network}", f"--network-alias={service}"]
     names = [pod["metadata"]["name"] for pod in pods]
     containers = []
     for index, (name, pod) in enumerate(zip(names, pods, strict=True)):
         # Only the last Pod has IPv6. The Compose test covers the static image.
         ipv6 = f"--sysctl=net.ipv6.conf.all.disable_ipv6={int(index < len(pods) - 1)}"
         arguments = plane.docker_arguments(pod, lab.dynamic_image)
-        containers.append(lab.container(stack, name, *network, ipv6, *arguments))
+        containers.append(lab.container(stack, name, *options, ipv6, *arguments))
     eventually(lambda: check_members(gossip(containers[0], "list-members"), names))
-    template = "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
-    addresses = run("docker", "inspect", template, *containers).split()
+    addresses = run("docker", "inspect", ADDRESS, *containers).split()
     eventually(lambda: check_probes(pods[0], addresses[0]))
     # From inside the Pod, because an IPv6 network would make Docker change this host's forwarding.
     pid = run("docker", "inspect", "--format={{.State.Pid}}", containers[-1])
@@ -259,6 +265,95 @@ def test_cluster(lab: Lab, plane: ControlPlane, stack: ExitStack) -> None:
     for pod, address in zip(pods, addresses, strict=True):
         plane.set_status(pod, {"podIP": address, "podIPs": [{"ip": address}]})
     eventually(lambda: check_published(plane, service, addresses))
+    return containers[0]
+
+
+def build_worker_image(lab: Lab, stack: ExitStack) -> str:
+    """Adds a shell and a handler to the dynamic image, which has the libraries that they need."""
+    context, image = lab.directory / "worker-image", f"{lab.name}:worker"
+    (context / "root/bin").mkdir(parents=True)
+    for program in ("/bin/sh", "/bin/sleep"):
+        shutil.copy(program, context / "root/bin")
+    (context / "root/charge").write_text(HANDLER.format(directory="/spool"))
+    (context / "root/charge").chmod(0o755)
+    (context / "Dockerfile").write_text(f"FROM {lab.dynamic_image}\nCOPY root /\nENV PATH=/:/bin\n")
+    stack.callback(attempt, "docker", "rmi", image)
+    run("docker", "build", "--force-rm", "--network=none", f"--tag={image}", context)
+    return image
+
+
+class WorkerPod:
+    """A node, and a worker that shares its namespaces as in a Pod."""
+
+    def __init__(
+        self, lab: Lab, plane: ControlPlane, stack: ExitStack, network: str, pod: Any, image: str
+    ) -> None:
+        self.name = pod["metadata"]["name"]
+        self.files = plane.directory / f"volume-data-{self.name}/spool"
+        arguments = plane.docker_arguments(pod, lab.image, "initContainers")
+        self.node = lab.container(stack, self.name, f"--network={network}", *arguments)
+        eventually(lambda: check_probes(pod, run("docker", "inspect", ADDRESS, self.node)))
+
+        self.worker = f"{self.node}-worker"
+        kinds = ["network", "ipc", *(["pid"] if pod["spec"].get("shareProcessNamespace") else [])]
+        shared = [f"--{kind}=container:{self.node}" for kind in kinds]
+        stack.callback(attempt, "docker", "rm", "--force", self.worker)
+        arguments = plane.docker_arguments(pod, image)
+        run("docker", "run", "--detach", f"--name={self.worker}", *shared, *arguments)
+
+    def request_stop(self) -> None:
+        """Signals the busy worker, and waits until it says that it is stopping."""
+        before = attempt("docker", "logs", self.worker).stderr
+        run("docker", "kill", "--signal=TERM", self.worker)
+
+        def probe() -> None:
+            log = attempt("docker", "logs", self.worker).stderr
+            check(log != before, "the worker has not reacted to SIGTERM")
+
+        eventually(probe)
+
+    def await_log(self, *expected: str) -> None:
+        def probe() -> None:
+            lines = run("cat", self.files / "log").splitlines()
+            check(lines == list(expected), f"the handler in {self.name} has logged {lines}")
+
+        eventually(probe)
+
+
+def check_grace_period(pod: Any) -> None:
+    spec = pod["spec"]
+    [worker], [node] = spec["containers"], spec["initContainers"]
+    check(node["restartPolicy"] == "Always", "the node is not a native sidecar")
+    [limit] = (word for word in worker["command"] if word.startswith("--exec-timeout="))
+    needed_s = int(limit.removeprefix("--exec-timeout=").removesuffix("s")) + HANDOVER_S
+    check(spec["terminationGracePeriodSeconds"] > needed_s, f"a stop may take {needed_s} s")
+
+
+def test_workers(lab: Lab, plane: ControlPlane, stack: ExitStack, network: str, node: str) -> None:
+    step("the workers' Pods are admitted, and one worker is active")
+    plane.apply("worker.yaml")
+    admitted = plane.await_pods("app.kubernetes.io/name=billing", 2)
+    check_admission(plane, admitted[0])
+    check_grace_period(admitted[0])
+    image = build_worker_image(lab, stack)
+    pods = [WorkerPod(lab, plane, stack, network, pod, image) for pod in admitted]
+    try:
+        active = await_active(lambda: gossip(node, "list-consumers"), [pod.name for pod in pods])
+        first, second = sorted(pods, key=lambda pod: pod.name != active)
+
+        step("a stop lets its handler finish, and the other worker continues after it")
+        for order in ("slow", "next"):
+            gossip(node, "send-message", "local", order, "--topic=orders")
+        first.await_log("began slow")
+        first.request_stop()
+        (first.files / "release").touch()
+        check(run("docker", "wait", first.worker) == "0", "the worker failed when asked to stop")
+        run("docker", "stop", first.node)
+        first.await_log("began slow", "charged slow")
+        second.await_log("began next", "charged next")
+    except CheckError:
+        show_logs(container for pod in pods for container in (pod.node, pod.worker))
+        raise
 
 
 def test_patches(plane: ControlPlane) -> None:
@@ -324,7 +419,9 @@ def test(lab: Lab) -> None:
             )
             plane.kubectl("label", "namespace", "test", *modes)
             eventually(lambda: plane.get("serviceaccount", "default"))
-            test_cluster(lab, plane, stack)
+            network = lab.network(stack, "pods")
+            node = test_cluster(lab, plane, stack, network)
+            test_workers(lab, plane, stack, network, node)
             test_patches(plane)
             test_job(lab, plane)
         except CheckError:

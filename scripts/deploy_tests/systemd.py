@@ -10,13 +10,16 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from .harness import (
     CHECKOUT,
+    HANDLER,
     CheckError,
     Lab,
     apt_install,
     attempt,
+    await_active,
     check,
     check_members,
     eventually,
@@ -26,10 +29,14 @@ from .harness import (
 )
 
 ABSENT = "192.0.2.1:7003"
+WORKER = "gossip-worker@billing"
 # Patterns below /usr. The libraries that these files need are added.
 FILES = (
+    "bin/cat",
     "bin/install",
     "bin/journalctl",
+    "bin/sh",
+    "bin/sleep",
     "bin/sudo",
     "bin/systemctl",
     "bin/systemd-analyze",
@@ -166,6 +173,77 @@ def await_members(host: Host, names: list[str]) -> None:
     eventually(lambda: check_members(json.loads(host.run("alice", line)), names))
 
 
+def start_worker(host: Host) -> None:
+    """The commands of deploy/README.md."""
+    host.write("root", "/tmp/charge", HANDLER.format(directory="/var/lib/billing"))
+    host.run("root", "install -D /tmp/charge /usr/local/bin/charge")
+    settings = "GOSSIP_TOPIC=orders\nGOSSIP_EXEC=/usr/local/bin/charge --with arguments\n"
+    host.write("root", "/etc/gossip/worker-billing.env", settings)
+    drop_in = "[Service]\nStateDirectory=billing\n"
+    host.write("root", f"/etc/systemd/system/{WORKER}.service.d/override.conf", drop_in)
+    host.run("root", f"systemctl enable --now {WORKER}")
+    host.run("root", f"systemd-analyze verify --man=no --recursive-errors=no {WORKER}.service")
+
+
+def await_log(host: Host, *expected: str) -> None:
+    def probe() -> None:
+        lines = host.run("root", "cat /var/lib/billing/log").splitlines()
+        check(lines == list(expected), f"the handler on {host.name} has logged {lines}")
+
+    eventually(probe)
+
+
+def check_grace_period(host: Host) -> None:
+    show = f"systemctl show {WORKER} --value --property"
+    limit = host.run("root", f"{show} Environment").removeprefix("GOSSIP_EXEC_TIMEOUT=")
+    spans = [limit, host.run("root", f"{show} TimeoutStopUSec")]
+    handler_us, stop_us = map(
+        int, re.findall(r"s: (\d+)\n", run("systemd-analyze", "timespan", *spans))
+    )
+    check(stop_us >= handler_us + 5_000_000, f"a stop would kill the handler: {spans}")
+
+
+def exercise_workers(hosts: list[Host]) -> None:
+    def gossip(line: str) -> Any:
+        return json.loads(hosts[0].run("gossip", f"gossip --json {line}"))
+
+    step("a stop lets the active worker's handler finish, and the other worker continues after it")
+    for _ in range(2):
+        for_each(hosts, start_worker)
+    check_grace_period(hosts[0])
+    active = await_active(lambda: gossip("list-consumers"), [host.name for host in hosts])
+    first, second = sorted(hosts, key=lambda host: host.name != active)
+    for order in ("slow", "next"):
+        gossip(f"send-message local {order} --topic orders")
+    await_log(first, "began slow")
+    first.run("root", f"systemctl stop --no-block {WORKER}")
+    first.await_state("root", WORKER, SubState="stop-sigterm")
+    first.write("root", "/var/lib/billing/release", "")
+    first.await_state("root", WORKER, ActiveState="inactive", Result="success")
+    await_log(first, "began slow", "charged slow")
+    log = ["began next", "charged next"]
+    await_log(second, *log)
+
+    step("a worker outlasts a restart of its node, and is restarted after a kill")
+    for number, line in enumerate(["restart gossip", f"kill --signal=KILL {WORKER}"]):
+        # A kill before the acknowledgement would repeat the last order.
+        eventually(
+            lambda: check(gossip("list-consumers")["consumers"][0]["lag_messages"] == 0, "it lags")
+        )
+        second.run("root", f"systemctl {line}")
+        gossip(f"send-message local {number} --topic orders")
+        log += [f"began {number}", f"charged {number}"]
+        await_log(second, *log)
+        second.await_state("root", WORKER, ActiveState="active", NRestarts=number)
+    second.run("root", f"systemctl stop {WORKER}")
+
+    step("a worker without a handler, or with other topics, ends in `failed`")
+    for settings in ("GOSSIP_TOPIC=orders\n", "GOSSIP_TOPIC=other\nGOSSIP_EXEC=true\n"):
+        first.write("root", "/etc/gossip/worker-billing.env", settings)
+        first.run("root", f"systemctl start {WORKER}")
+        first.await_state("root", WORKER, ActiveState="failed", ExecMainStatus=2, NRestarts=0)
+
+
 def exercise(deb: Host, tarball: Host, key: str) -> None:
     hosts = [deb, tarball]
     step("the system service joins a cluster, and other users reach it only through sudo")
@@ -178,6 +256,8 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
     command = deb.command("alice", "gossip list-members")
     command.insert(2, "--env=HOME=/run/gossip")
     check(attempt(*command).returncode == 1, "another user reached the node without sudo")
+
+    exercise_workers(hosts)
 
     step("the user service joins it too")
     for node, host in enumerate(hosts, 1):
@@ -218,8 +298,11 @@ def exercise(deb: Host, tarball: Host, key: str) -> None:
 def test(lab: Lab) -> None:
     apt_install({"systemctl": "systemd", "sudo": "sudo", "objdump": "binutils"})
     directory = lab.directory / "systemd"
-    refusal = attempt(CHECKOUT / "scripts/package", directory, lab.static_program)
-    check(refusal.returncode == 1 and not directory.exists(), "a static program was packaged")
+    if "NEEDED" in run("objdump", "-p", lab.static_program):
+        step("SKIPPED, as GOSSIP_STATIC_BIN is dynamic: a static program is not packaged")
+    else:
+        refusal = attempt(CHECKOUT / "scripts/package", directory, lab.static_program)
+        check(refusal.returncode == 1 and not directory.exists(), "a static program was packaged")
     uncompressed = {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
     run(CHECKOUT / "scripts/package", directory, lab.program, env=uncompressed)
     [package], [archive] = directory.glob("*.deb"), directory.glob("*.tar.gz")
