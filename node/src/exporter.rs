@@ -8,7 +8,6 @@ use std::net::{SocketAddr, TcpListener};
 
 use gossip_protocol::{Node, NodeId};
 
-use crate::error::Error;
 use crate::handle::Handle;
 use crate::http::{Limits, Request, Server};
 use crate::listener::STACK_BYTES;
@@ -60,11 +59,9 @@ impl Exporter {
     fn answer(&self, path: &str) -> (&'static str, String) {
         let answer = match path {
             "/metrics" => {
-                let read = self.node.queue().call(|runtime| {
-                    let consumers = runtime.last_consumer_lags();
-                    (runtime.node.member_info().node, runtime.node.statistics(), consumers)
-                });
-                read.map_err(Error::from).map(|(node, statistics, consumers)| {
+                let read = self.node.inspect(|node| (node.member_info().node, node.statistics()));
+                let read = read.and_then(|read| Ok((read, self.node.last_consumer_lags()?)));
+                read.map(|((node, statistics), consumers)| {
                     let series = text::text(node, &statistics) + &text::consumers(node, &consumers);
                     (OK, series + &(self.further_series)(node))
                 })

@@ -114,6 +114,11 @@ impl Reader {
         Some((batch, shared))
     }
 
+    /// See [`Remote::unlist`].
+    pub(crate) fn unlist(&self) {
+        self.remote.unlist();
+    }
+
     /// Returns whether the next read has its batch already. Not a stable API.
     #[doc(hidden)]
     #[must_use]

@@ -19,8 +19,8 @@ pub trait Requester: Send + Sync {
 }
 
 /// Returns how often a reader that has been connected for `age` checks its client. Hundreds of them may be idle, but
-/// one that is soon abandoned must not keep its connection for long. Not a stable API.
+/// the connection of one that is abandoned must be free within a second. Not a stable API.
 #[must_use]
 pub fn hang_up_interval(age: Duration) -> Duration {
-    age.clamp(HANG_UP_INTERVAL, 8 * HANG_UP_INTERVAL)
+    age.clamp(HANG_UP_INTERVAL, 3 * HANG_UP_INTERVAL)
 }

@@ -468,7 +468,7 @@ impl Runtime {
     /// Advances the waits that act on the node, and then runs the node's timers.
     fn run_due_work(&mut self, now: Now) {
         self.replica_waits.serve(now, &mut self.node);
-        self.serve_consumers(now);
+        self.serve_consumers();
         self.check_handover(now);
         self.expire_former_peers(now);
         self.receive_fresh_answer(now);

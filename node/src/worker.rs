@@ -7,7 +7,9 @@ use std::time::Duration;
 use crossbeam_channel::bounded;
 use gossip_protocol::{Batch, Cursor, Item, Monotonic, Position, StartAt};
 
-use crate::consumers::{Ack, CHECK_IN_WAIT_MAX, CheckIn, Duty, Shift, Topics};
+use crate::consumers::{
+    Ack, CHECK_IN_WAIT_MAX, CheckIn, Duty, Shift, Standing, Topics, WorkerState,
+};
 use crate::error::Error;
 use crate::handle::consuming::check_in;
 use crate::handle::{Handle, Selection};
@@ -23,6 +25,8 @@ pub use asynchronous::AsyncWorker;
 
 /// A worker yields an item only if the node has confirmed its shift this recently.
 const DUTY_AGE_MAX: Duration = Duration::from_millis(100);
+/// A node that has just started on its own catches up within this time, so a new consumer exists at once.
+const CATCH_UP_WAIT: Duration = Duration::from_secs(1);
 
 /// A named consumer, as its workers describe it; see [`Handle::consume`].
 #[derive(Clone, Debug)]
@@ -122,7 +126,8 @@ impl Worker {
 
         let (node, passed) = (node.without_ownership(), Passed::default());
         let mut worker = Self { node, request, checked_at: Monotonic(0), reading: None, passed };
-        worker.check_in(caller, None, Duration::ZERO).await?;
+        worker.request.knows = Some(Standing::Waiting(WorkerState::CutOff));
+        worker.check_in(caller, None, CATCH_UP_WAIT).await?;
         Ok(worker)
     }
 
@@ -198,6 +203,10 @@ impl Worker {
         };
         while let Some(item) = items.pop_front() {
             self.passed.cursor.advance(&item);
+            // A gap needs the read time, even if it is committed before the end of its batch.
+            if matches!(item, Item::Gap(_)) {
+                self.passed.cursor.extend(skipped.iter().copied().filter(Position::is_read_time));
+            }
             if !shift.skips(&item) {
                 self.passed.has_items = true;
                 return Ok(Some(item));
@@ -243,6 +252,7 @@ impl Worker {
                 };
 
                 let reader = self.node.open_reader(caller, selection, start).await?;
+                reader.unlist();
                 self.passed.generation = shift.generation;
                 self.reading =
                     Some(Reading { shift, reader, items: VecDeque::new(), skipped: Vec::new() });

@@ -253,6 +253,7 @@ pub use {
     datagram::header::{MAGIC, TAG_BYTES, VERSION},
     effects::Buffers,
     ids::Path,
+    ids::topic::Filter,
     node::clocks::CLOCK_TOLERANCE,
     report::delivery::Confirmed,
     report::security::SecurityStatus,
@@ -263,6 +264,6 @@ pub use {
         MessagePage, MessageQuery, Mixing, PathInfo, ROUND_MS_MAX, ROUND_MS_MIN, ROUNDS_MAX, Sent,
         What, Which,
     },
-    subscription::{Dated, Filter, Lookout, UnknownValues, Wake},
+    subscription::{Dated, Lookout, UnknownValues, Wake},
     time::duration::{ParseDurationError, parse_duration},
 };

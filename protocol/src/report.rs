@@ -64,8 +64,11 @@ pub enum Refused {
     /// network. Keep the message and retry after each datagram and tick.
     #[error("the send window is closed")]
     Full,
-    /// The topic begins with [`Topic::RESERVED_PREFIX`](crate::Topic::RESERVED_PREFIX).
-    #[error("the topics that begin with {} are reserved", crate::Topic::RESERVED_PREFIX)]
+    /// The topic begins with [`Topic::RESERVED_PREFIX`](crate::ids::topic::Topic::RESERVED_PREFIX).
+    #[error(
+        "the topics that begin with {} are reserved",
+        crate::ids::topic::Topic::RESERVED_PREFIX
+    )]
     ReservedTopic,
 }
 

@@ -31,7 +31,7 @@ pub use end::EndAt;
 use history::Replayer;
 use losses::{Losses, Since};
 use resting::Postponed;
-pub use resting::{Filter, Lookout, Wake};
+pub use resting::{Lookout, Wake};
 use sent_from::SentFrom;
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ use crate::broadcast::misses::Misses;
 use crate::broadcast::store::{Record, Slot, Store};
 use crate::config::Limits;
 use crate::ids::set::IdRange;
-use crate::ids::topic::Topic;
+use crate::ids::topic::{Filter, Topic};
 use crate::ids::{MessageId, Origin};
 use crate::report::delivery::{Connectivity, Gap, Item, Message, Stamp};
 use crate::time::{Now, Wall};
@@ -652,7 +652,7 @@ impl Subscription {
             }
             self.next_value_slot = Some(slot.0 + 1);
             if let Some(record) =
-                store.at(slot).filter(|it| self.matches(content(&it.as_saved()).0))
+                store.at(slot).filter(|it| self.matches(it.as_saved().content().0))
             {
                 bytes += record.payload().len();
                 entries.push(Entry::Message(record, slot));
@@ -988,7 +988,7 @@ impl Subscription {
     /// topic.
     #[inline]
     fn wants(&self, message: &Saved<'_>) -> bool {
-        let (topic, payload) = content(message);
+        let (topic, payload) = message.content();
         let is_old = self.sent_from().is_some_and(|time| time.follows_message(message));
         let is_late = self.end.as_ref().is_some_and(|end| end.excludes(message));
         !payload.is_empty() && self.matches(topic) && !is_old && !is_late
@@ -1015,13 +1015,6 @@ fn merge_stamp(store: &Store, record: &Record) -> Stamp {
     Stamp { time: record.stamp().max(floor), id: record.id }
 }
 
-/// Returns the topic and the payload as a consumer sees them. The payload of a marker is empty.
-#[inline]
-pub(crate) fn content<'a>(message: &Saved<'a>) -> (&'a str, &'a [u8]) {
-    let copy = &message.rumor;
-    copy.retained().unwrap_or_else(|| (copy.topic(), copy.payload))
-}
-
 pub(crate) fn to_message(
     message: &Saved<'_>,
     replayed: bool,
@@ -1029,7 +1022,7 @@ pub(crate) fn to_message(
 ) -> Message {
     let id = message.rumor.id;
     let stamp = Stamp { time: message.rumor.stamp(), id };
-    let (topic, payload) = content(message);
+    let (topic, payload) = message.content();
     Message {
         id,
         stamp,

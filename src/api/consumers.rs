@@ -77,14 +77,18 @@ pub(crate) struct ConsumerChanged {
     /// The consumer's name.
     pub(crate) consumer: String,
     /// What was waiting before the change.
-    pub(crate) before: ConsumerLag,
+    pub(crate) lag_before: ConsumerLag,
     /// What is waiting after it.
-    pub(crate) after: ConsumerLag,
+    pub(crate) lag_after: ConsumerLag,
 }
 
 impl ConsumerChanged {
     pub(crate) fn new(name: &str, reset: Reset) -> Self {
-        Self { consumer: name.into(), before: reset.before.into(), after: reset.after.into() }
+        Self {
+            consumer: name.into(),
+            lag_before: reset.before.into(),
+            lag_after: reset.after.into(),
+        }
     }
 }
 

@@ -61,7 +61,7 @@ impl Via {
         let Some(reset) = answered(&what, node, client.change_consumer(name, &change))? else {
             return Err(Error::failed(
                 format!("the change to consumer '{name}' is unconfirmed"),
-                format!("node {node} has made it, but no other node is known to have it"),
+                format!("node {node} has made it, but a crash of that node could undo it"),
                 "check it with `gossip list-consumers` on another host",
             ));
         };

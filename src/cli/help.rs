@@ -16,9 +16,9 @@ pub(crate) mod man_pages;
 mod topics;
 
 /// The command groups, in the order that a new user needs them.
-const GROUPS: [(&str, &[&str]); 11] = [
+const GROUPS: [(&str, &[&str]); 10] = [
     ("Basics", &["start-network", "send-message", "get-messages", "trace-message", "stop-network"]),
-    ("Cluster", &["run-node", "new-key", "check-node", "attach-node"]),
+    ("Setup", &["run-node", "new-key", "check-node", "attach-node", "completions", "man"]),
     ("Members", &["list-members", "follow-members", "set-tags", "forget-member"]),
     ("Messages", &["follow-messages", "get-retained", "wait-message"]),
     ("Consumers", &["list-consumers", "reset-consumer", "skip-message", "remove-consumer"]),
@@ -43,7 +43,6 @@ const GROUPS: [(&str, &[&str]); 11] = [
         "Study",
         &["open-playground", "simulate", "compare-strategies", "run-experiment", "merge-results"],
     ),
-    ("Shell", &["completions", "man"]),
 ];
 
 /// Examples for the top-level help.

@@ -58,7 +58,7 @@ const PROTOCOL_LAYERS: [(&str, &[&str]); 13] = [
     ("effects", &["config", "datagram", "ids", "report", "time"]),
     ("membership", &["config", "datagram", "effects", "ids", "report", "time"]),
     ("broadcast", &["config", "datagram", "effects", "ids", "report", "time"]),
-    ("subscription", &["broadcast", "ids", "report", "time"]),
+    ("subscription", &["broadcast", "config", "ids", "report", "time"]),
     ("survey", &["datagram", "effects", "ids", "report", "time"]),
     ("aggregation", &["datagram", "effects", "ids", "report", "time"]),
     ("members", &["ids"]),

@@ -8,7 +8,7 @@ use gossip_protocol::{Cursor, Monotonic};
 use super::progress::Progress;
 use super::values::{self, Checkpoint, Control, Entry, Part, State};
 use super::view::View;
-use super::{CheckIn, Duty, Shift, Standing, WorkerInfo, WorkerState};
+use super::{Ack, CheckIn, Duty, Shift, Standing, WorkerInfo, WorkerState};
 
 /// How long a node's place in the queue must have lasted. By then it has seen any concurrent write.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
@@ -53,9 +53,14 @@ pub(super) struct Consumer {
     pub(super) control: Option<Control>,
     /// The time in the stamp of its removal.
     pub(super) removed_at: u64,
+    /// The time in the stamp of `control`, and whether a second creation has replaced that value since.
+    control_at: u64,
+    is_replaced: bool,
     base: Checkpoint,
     state: State,
     pub(super) progress: Progress,
+    /// An acknowledgement of another generation, which a node that has just started may have yet to learn of.
+    early_ack: Option<Ack>,
 
     workers: BTreeMap<u64, Worker>,
     active: Option<Active>,
@@ -88,8 +93,9 @@ impl Consumer {
             Part::Control if bytes.is_empty() => {
                 self.control = None;
                 self.removed_at = stamp_time;
+                self.is_replaced = false;
             }
-            Part::Control => self.control = Some(values::decode(bytes)?),
+            Part::Control => self.on_control(stamp_time, values::decode(bytes)?),
             Part::Base => self.base = values::decode_or_cleared(bytes)?,
             Part::State => self.state = values::decode_or_cleared(bytes)?,
         }
@@ -103,8 +109,31 @@ impl Consumer {
             let [base, recent] = [&self.base, &self.state.recent]
                 .map(|it| (it.generation == control.generation).then_some(&it.cursor));
             self.progress.on_values(&control.start, base, recent);
+            if let Some(ack) = self.early_ack.take_if(|it| it.generation == control.generation) {
+                self.progress.on_ack(&ack);
+            }
         }
         Some(())
+    }
+
+    /// A node that has never heard of the consumer, such as a wiped host behind a partition, may create it again. That
+    /// value is ignored and then overwritten, because its start could skip what is waiting.
+    fn on_control(&mut self, stamp_time: u64, control: Control) {
+        let is_second_creation = control.created_after.is_some_and(|at| at < self.control_at);
+        self.is_replaced =
+            is_second_creation && self.control.as_ref().is_some_and(|it| *it != control);
+        if !self.is_replaced {
+            self.control = Some(control);
+            self.control_at = stamp_time;
+        }
+    }
+
+    /// A new member scans from the cluster's checkpoint, and would take the other topics that have been evicted since
+    /// for a gap. So one node writes how far it has skipped: the active one, or else the `is_senior` one.
+    pub(super) fn on_member_joined(&mut self, view: &View, is_senior: bool) {
+        if self.active.is_some() || (is_senior && self.head(view).is_none()) {
+            self.progress.owe_all();
+        }
     }
 
     pub(super) fn generation(&self) -> Option<u64> {
@@ -155,10 +184,10 @@ impl Consumer {
 impl Consumer {
     /// Renews a worker's lease, and returns what it should do. A new shift gets the term `next_term`.
     pub(super) fn check_in(&mut self, cx: Context<'_>, request: &CheckIn, next_term: u64) -> Duty {
-        if let Some(ack) =
-            request.ack.as_ref().filter(|it| Some(it.generation) == self.generation())
-        {
-            self.progress.on_ack(ack);
+        match &request.ack {
+            Some(ack) if Some(ack.generation) == self.generation() => self.progress.on_ack(ack),
+            Some(ack) => self.early_ack = Some(ack.clone()),
+            None => {}
         }
 
         // A worker whose lease has run out has lost its shift, even if it is the next to get one.
@@ -168,17 +197,20 @@ impl Consumer {
         self.workers.insert(request.worker, worker);
         self.review(cx);
 
-        if let Some(state) = self.reason_to_wait(cx, request) {
+        let reason_to_wait = self.reason_to_wait(cx, request);
+        if matches!(reason_to_wait, None | Some(WorkerState::Starting)) {
+            self.workers
+                .insert(request.worker, Worker { expires_at: cx.now + request.lease, ..worker });
+        }
+        if let Some(state) = reason_to_wait {
             return Duty::Wait(state);
         }
+
         let active = self.active.get_or_insert(Active { worker: request.worker, term: None });
         let term = *active.term.get_or_insert_with(|| {
             self.progress.take_over();
             next_term
         });
-        self.workers
-            .insert(request.worker, Worker { expires_at: cx.now + request.lease, ..worker });
-
         let is_new = request.knows != Some(Standing::Term(term));
         Duty::Work(Shift {
             term,
@@ -249,6 +281,15 @@ impl Consumer {
         writes: &mut Vec<(Part, Vec<u8>)>,
     ) -> Option<Monotonic> {
         self.review(cx);
+        if let Some(control) = self.control.as_ref().filter(|_| self.is_replaced && !cx.is_stopping)
+        {
+            writes.push((
+                Part::Control,
+                values::encode(&Control { created_after: None, ..control.clone() }),
+            ));
+            self.is_replaced = false;
+        }
+
         if self.write_time(cx).is_some_and(|at| at <= cx.now) {
             self.write(cx, writes);
             // The new value causes an update at once, so this is only for a write that fails.
@@ -309,6 +350,9 @@ impl Consumer {
         if obstacle == Some(WorkerState::CutOff) {
             // Its values may be stale, so it writes only to let another node work.
             let is_in_the_way = entry.is_some_and(|entry| entry.obstacle.is_none());
+            if is_in_the_way && cx.is_stopping && has_progressed {
+                return Some(cx.now);
+            }
             return self.obstructed_since.filter(|_| is_in_the_way).map(|it| it + STEP_DOWN_DELAY);
         }
 

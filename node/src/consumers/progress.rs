@@ -1,6 +1,8 @@
 //! How far a consumer has got, as one node knows it, and how much of that the cluster has.
 
-use gossip_protocol::{Cursor, Position};
+use std::collections::BTreeSet;
+
+use gossip_protocol::{Cursor, MessageId, Position};
 
 use super::Ack;
 
@@ -18,6 +20,8 @@ pub(super) struct Progress {
     /// The start with the cluster's base, and those with its recent positions.
     base: Cursor,
     saved: Cursor,
+    /// The positions that this node has removed, while the cluster's values still have them.
+    removed: BTreeSet<MessageId>,
 }
 
 impl Progress {
@@ -35,24 +39,45 @@ impl Progress {
         base: Option<&Cursor>,
         recent: Option<&Cursor>,
     ) {
-        self.base.clone_from(start);
-        self.base.merge(base.into_iter().flat_map(Cursor::entries));
+        let removed = std::mem::take(&mut self.removed);
+        let mut is_kept = |position: &Position| {
+            let is_removed = removed.contains(&position.id);
+            self.removed.extend(is_removed.then_some(position.id));
+            !is_removed
+        };
+
+        self.base = Cursor::default();
+        self.base
+            .merge([start].into_iter().chain(base).flat_map(Cursor::entries).filter(&mut is_kept));
         self.saved.clone_from(&self.base);
-        self.saved.merge(recent.into_iter().flat_map(Cursor::entries));
+        self.saved.merge(recent.into_iter().flat_map(Cursor::entries).filter(&mut is_kept));
         self.position.merge(self.saved.entries());
     }
 
     pub(super) fn on_ack(&mut self, ack: &Ack) {
-        self.position.merge(ack.positions.iter().copied());
-
-        // The removal of a forgotten sender always counts, or checkpoints would keep it.
-        let is_owed = |position: &Position| ack.has_handled || position.id.sequence == 0;
-        self.owed.merge(ack.positions.iter().copied().filter(is_owed));
+        let positions =
+            || ack.positions.iter().copied().filter(|it| !self.removed.contains(&it.id));
+        self.position.merge(positions());
+        self.owed.merge(positions().filter(|_| ack.has_handled));
     }
 
-    /// Adds positions up to which there is nothing for the consumer to handle.
-    pub(super) fn on_skipped(&mut self, cursor: &Cursor) {
+    /// Adds positions up to which there is nothing for the consumer to handle, after removing the useless ones.
+    pub(super) fn on_scanned(&mut self, cursor: &Cursor, removed: &[Position]) {
+        for &position in removed {
+            let removal = Position::new(MessageId { sequence: 0, ..position.id }, None);
+            for cursor in [&mut self.position, &mut self.owed, &mut self.base, &mut self.saved] {
+                if cursor.get(position.id.origin) == Some(position) {
+                    cursor.extend([removal]);
+                }
+            }
+            self.removed.insert(position.id);
+        }
         self.position.merge(cursor.entries());
+    }
+
+    /// Makes this node write all that it has passed.
+    pub(super) fn owe_all(&mut self) {
+        self.owed.merge(self.position.positions());
     }
 
     /// Makes this node answer for the present position, in case a stale write replaces it.

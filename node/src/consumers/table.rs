@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use gossip_protocol::{Cursor, MessageId, Monotonic, Topic};
+use gossip_protocol::{Cursor, MessageId, Monotonic, Position, Topic};
 
 use super::consumer::{Consumer, Context};
 use super::values::{self, Control, Key, Part, Place};
@@ -36,6 +36,8 @@ pub(crate) struct Unread {
     pub(crate) generation: u64,
     pub(crate) cursor: Cursor,
     pub(crate) skips: Vec<MessageId>,
+    /// The positions that reading has removed from the cursor: those of forgotten senders, or of an earlier network.
+    pub(crate) removed: Vec<Position>,
 }
 
 #[derive(Debug)]
@@ -125,6 +127,12 @@ impl Table {
     /// Takes the members, and returns the list of absent ones if this node has to write it.
     pub(crate) fn set_members(&mut self, now: Monotonic, members: Members) -> Option<Write> {
         if members != self.cluster.view.members {
+            let view = &self.cluster.view;
+            if members.live.keys().any(|node| !view.is_live(*node)) {
+                let senior = members.live.keys().find(|node| view.is_live(**node));
+                let is_senior = senior == Some(&members.me);
+                self.consumers.values_mut().for_each(|it| it.on_member_joined(view, is_senior));
+            }
             self.cluster.view.set_members(now, members);
             self.schedule_all(now);
         }
@@ -208,12 +216,15 @@ impl Table {
         if self.keys().count() >= CONSUMERS_MAX {
             return Err(ConsumerError::TooManyConsumers);
         }
+
+        let start = start();
         Ok(Some(Write::of_control(&Control {
             name: request.name.clone(),
             topics: request.topics.clone(),
-            generation: values::first_generation(&request.topics, consumer.removed_at),
-            start: start(),
+            generation: values::first_generation(&request.topics, &start, consumer.removed_at),
+            start,
             skips: Vec::new(),
+            created_after: Some(consumer.removed_at),
         })))
     }
 
@@ -264,7 +275,13 @@ impl Table {
         generation: u64,
     ) -> Result<Vec<Write>, ConsumerError> {
         let (_, control) = self.find(now, name)?;
-        let control = Control { generation, start, skips: Vec::new(), ..control.clone() };
+        let control = Control {
+            generation,
+            start,
+            skips: Vec::new(),
+            created_after: None,
+            ..control.clone()
+        };
         Ok(vec![Write::of_control(&control)])
     }
 
@@ -298,7 +315,7 @@ impl Table {
             return Err(ConsumerError::TooManySkips);
         }
         skips.push(id);
-        Ok(vec![Write::of_control(&Control { skips, ..control.clone() })])
+        Ok(vec![Write::of_control(&Control { skips, created_after: None, ..control.clone() })])
     }
 
     pub(crate) fn remove(&self, now: Monotonic, name: &str) -> Result<Vec<Write>, ConsumerError> {
@@ -344,7 +361,7 @@ impl Table {
     pub(crate) fn is_current(&self, now: Monotonic, key: Key) -> bool {
         let blank = Consumer::default();
         let cx = self.cluster.context(now, key, self.consumers.get(&key).unwrap_or(&blank));
-        cx.knows_values && cx.view.members.is_caught_up && !cx.is_stopping
+        cx.knows_values && cx.view.is_current() && !cx.is_stopping
     }
 
     /// Describes a consumer, without its lag.
@@ -364,21 +381,23 @@ impl Table {
             generation: *generation,
             cursor,
             skips: skips.clone(),
+            removed: Vec::new(),
         })
     }
 
-    /// Returns whether a consumer has yet to pass a message, and is still in this generation.
-    #[cfg(feature = "metrics")]
+    /// Returns whether a consumer has yet to handle a message, and is still in this generation.
     pub(crate) fn awaits(&self, key: Key, generation: u64, id: MessageId) -> bool {
         let consumer = self.consumers.get(&key).filter(|it| it.generation() == Some(generation));
-        consumer.is_some_and(|it| !it.progress.position().has_passed(id))
+        let is_skipped =
+            |it: &Consumer| it.control.iter().any(|control| control.skips.contains(&id));
+        consumer.is_some_and(|it| !it.progress.position().has_passed(id) && !is_skipped(it))
     }
 
     /// Moves a consumer to the cursor of `unread`, before which it has nothing to handle.
     pub(crate) fn on_skipped(&mut self, key: Key, unread: &Unread) {
         let consumer = self.consumers.get_mut(&key);
         if let Some(consumer) = consumer.filter(|it| it.generation() == Some(unread.generation)) {
-            consumer.progress.on_skipped(&unread.cursor);
+            consumer.progress.on_scanned(&unread.cursor, &unread.removed);
         }
     }
 }

@@ -81,6 +81,14 @@ fn hosts_that_died_long_ago_stop_no_worker_even_after_a_restart() {
 }
 
 #[test]
+fn the_last_node_works_once_the_others_have_left() {
+    let (mut cluster, active) = busy_cluster();
+    (0..3).filter(|host| *host != active).for_each(|host| cluster.stop_node(host));
+    cluster.run(10 * SECOND);
+    assert_eq!((cluster.active(), cluster.repeats), (vec![active], 0));
+}
+
+#[test]
 fn an_idle_consumer_writes_nothing() {
     let (mut cluster, _) = busy_cluster();
     cluster.is_idle = true;
@@ -113,6 +121,72 @@ fn a_reset_outlasts_stale_checkpoints_and_keeps_the_worker() {
     let handled = cluster.handled;
     cluster.run(10 * SECOND);
     assert!(cluster.repeats >= handled && cluster.active() == [active]);
+}
+
+#[test]
+fn a_host_that_has_never_heard_of_a_consumer_does_not_replace_it() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.partition(&[2]);
+    cluster.start_worker(0);
+    cluster.run(31 * SECOND);
+
+    let request = CheckIn::new(NAME, Topics::All, StartAt::Now, SECOND).unwrap();
+    let request = CheckIn { ignores_partitions: true, ..request };
+    let (now, start) = (cluster.now, || vec![Position::new(id(9_999), Some(1))].into());
+    let creation = cluster.table(2).create(now, &request, start).unwrap().unwrap();
+    cluster.write(2, vec![creation]);
+
+    cluster.partition(&[]);
+    cluster.run(3 * SECOND);
+    assert!(!cluster.table(2).unread(Key::of(NAME)).unwrap().cursor.has_passed(id(9_999)));
+    assert_eq!((cluster.active(), cluster.repeats), (vec![0], 0));
+}
+
+#[test]
+fn a_restarted_member_learns_how_far_an_idle_consumer_has_skipped() {
+    let (mut cluster, active) = busy_cluster();
+    cluster.is_idle = true;
+    let (key, other) = (Key::of(NAME), (active + 1) % 3);
+    let mut unread = cluster.table(active).unread(key).unwrap();
+    unread.cursor.extend([Position::new(id(500), Some(500))]);
+    cluster.run(3 * SECOND);
+    cluster.table(active).on_skipped(key, &unread);
+
+    cluster.restart(other);
+    cluster.run(3 * SECOND);
+    assert!(cluster.table(other).unread(key).unwrap().cursor.has_passed(id(500)));
+}
+
+#[test]
+fn a_forgotten_sender_leaves_the_position_for_good() {
+    let (mut cluster, active) = busy_cluster();
+    let (key, forgotten) = (Key::of(NAME), Position::new(MessageId::new(9, 1, 7), Some(1)));
+    cluster.acknowledge(active, vec![forgotten]);
+    cluster.run(3 * SECOND);
+
+    let unread = Unread {
+        cursor: Cursor::default(),
+        removed: vec![forgotten],
+        ..cluster.table(active).unread(key).unwrap()
+    };
+    cluster.table(active).on_skipped(key, &unread);
+    cluster.run(3 * SECOND);
+    assert!(!cluster.table(active).unread(key).unwrap().cursor.has_passed(forgotten.id));
+}
+
+#[test]
+fn a_worker_that_checks_in_rarely_becomes_active() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.run(SECOND);
+    let request = CheckIn::new(NAME, Topics::All, StartAt::Beginning, 60 * SECOND).unwrap();
+    let now = cluster.now;
+    let creation = cluster.table(0).create(now, &request, Cursor::default).unwrap().unwrap();
+    cluster.write(0, vec![creation]);
+    assert_eq!(cluster.table(0).check_in(now, &request), Ok(Duty::Wait(WorkerState::Starting)));
+
+    cluster.run(30 * SECOND);
+    let now = cluster.now;
+    assert!(matches!(cluster.table(0).check_in(now, &request), Ok(Duty::Work(_))));
 }
 
 #[test]
@@ -161,6 +235,7 @@ fn stored_values_keep_their_bytes_and_damage_is_no_panic() {
         generation: 7,
         start: cursor.clone(),
         skips: vec![id(6)],
+        created_after: None,
     };
     let queue = vec![values::Entry {
         node: id(1).origin,
@@ -170,7 +245,7 @@ fn stored_values_keep_their_bytes_and_damage_is_no_panic() {
     let state = values::State { queue, recent: values::Checkpoint { generation: 7, cursor } };
 
     let encoded = [values::encode(&control), values::encode(&state)];
-    assert_eq!(encoded[0], [1, 1, b'b', 1, 1, b't', 7, 1, 1, 1, 5, 1, 9, 1, 1, 1, 6]);
+    assert_eq!(encoded[0], [1, 1, b'b', 1, 1, b't', 7, 1, 1, 1, 5, 1, 9, 1, 1, 1, 6, 0]);
     assert_eq!(encoded[1], [1, 1, 1, 1, 2, 1, 4, 7, 1, 1, 1, 5, 1, 9]);
 
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);

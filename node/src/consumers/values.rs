@@ -91,6 +91,8 @@ pub(super) struct Control {
     pub(super) generation: u64,
     pub(super) start: Cursor,
     pub(super) skips: Vec<MessageId>,
+    /// Only in the value that creates the consumer: the time of the last removal that its writer knew of, or 0.
+    pub(super) created_after: Option<u64>,
 }
 
 /// Positions that a consumer has passed. They count only in their generation.
@@ -117,10 +119,10 @@ pub(super) struct Entry {
     pub(super) obstacle: Option<WorkerState>,
 }
 
-/// Returns the generation of a new consumer. Workers that create it at the same time agree on it, and it differs
-/// from that of a consumer that was removed at the stamp `removed_at`.
-pub(super) fn first_generation(topics: &Topics, removed_at: u64) -> u64 {
-    let hash = blake3::hash(&codec::encode(&(topics, removed_at)));
+/// Returns the generation of a new consumer. Workers that create the same one agree on it, and it differs from that of
+/// a consumer that was removed at the stamp `removed_at`.
+pub(super) fn first_generation(topics: &Topics, start: &Cursor, removed_at: u64) -> u64 {
+    let hash = blake3::hash(&codec::encode(&(topics, start, removed_at)));
     hash.as_bytes().first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
 }
 

@@ -31,8 +31,8 @@ pub(super) struct View {
     /// The missing members that the cluster no longer counts. It is shared, so that it outlasts a restart.
     pub(super) absent: BTreeSet<NodeId>,
     missing_since: BTreeMap<NodeId, Monotonic>,
-    /// From when a node that is cut off may go by the values that it has.
-    trusts_values_from: Monotonic,
+    started_at: Monotonic,
+    has_ever_caught_up: bool,
 }
 
 impl View {
@@ -41,7 +41,8 @@ impl View {
             members: members.clone(),
             absent: BTreeSet::new(),
             missing_since: BTreeMap::new(),
-            trusts_values_from: now + FIRST_CATCH_UP_WAIT,
+            started_at: now,
+            has_ever_caught_up: false,
         };
         view.set_members(now, members);
         view
@@ -50,9 +51,7 @@ impl View {
     pub(super) fn set_members(&mut self, now: Monotonic, members: Members) {
         let since = |node: &NodeId| (*node, self.missing_since.get(node).copied().unwrap_or(now));
         self.missing_since = members.missing.iter().map(since).collect();
-        if members.is_caught_up {
-            self.trusts_values_from = self.trusts_values_from.min(now);
-        }
+        self.has_ever_caught_up |= members.is_caught_up;
         self.members = members;
     }
 
@@ -65,11 +64,17 @@ impl View {
         self.members.live.len() == 1 && self.members.missing.is_empty()
     }
 
+    /// Whether the node has the cluster's values. So it has if all others have left or been forgotten.
+    pub(super) fn is_current(&self) -> bool {
+        self.members.is_caught_up || (self.has_ever_caught_up && self.is_alone())
+    }
+
     /// Returns why a worker of this node cannot work.
     pub(super) fn obstacle(&self, now: Monotonic, ignores_partitions: bool) -> Option<WorkerState> {
-        if ignores_partitions && self.trusts_values_from <= now {
+        let has_tried = self.has_ever_caught_up || self.started_at + FIRST_CATCH_UP_WAIT <= now;
+        if ignores_partitions && has_tried {
             None
-        } else if !self.members.is_caught_up {
+        } else if !self.is_current() {
             Some(WorkerState::CutOff)
         } else {
             (!self.has_majority()).then_some(WorkerState::Minority)

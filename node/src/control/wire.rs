@@ -302,6 +302,8 @@ pub struct FollowOptions {
     /// Whether a read may stay unanswered for seconds, because the client has nothing to do
     /// between items.
     pub is_patient: bool,
+    /// Whether the client works for a named consumer, which has a lag of its own.
+    pub is_worker: bool,
 }
 
 impl FollowOptions {

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use crossbeam_channel::bounded;
 use gossip_protocol::{MessageId, StartAt};
 
 use super::Handle;
 use crate::consumers::{
     CHECK_IN_WAIT_MAX, Change, CheckIn, ConsumerError, ConsumerInfo, Duty, Key, Lag, Reset,
 };
-use crate::error::Error;
+use crate::error::{Error, StorageFailure};
 use crate::runtime::Runtime;
+use crate::runtime::admission::{Admitted, Refusal, SEND_TIMEOUT};
 use crate::runtime::caller::Caller;
 use crate::runtime::command_queue::ANSWER_TIMEOUT;
 use crate::runtime::consumers::lag::{self, Goal};
@@ -57,7 +59,7 @@ impl Handle {
     /// # Errors
     ///
     /// Fails with [`Error::Consumer`] if the consumer does not exist or the node has not caught up. After
-    /// [`Error::Unconfirmed`], the change has been made, but no other node is known to have it.
+    /// [`Error::Unconfirmed`] or [`Error::Storage`], the change has been made, but a crash of the node may undo it.
     pub fn reset_consumer(&self, name: &str, to: StartAt) -> Result<Reset, Error> {
         self.change_consumer(name, Change::Reset(to.try_into()?))
     }
@@ -90,11 +92,26 @@ impl Handle {
 
         let before = count()?;
         let owned = name.to_owned();
-        let ids = queue.call(move |runtime| runtime.change_consumer(&owned, change))??;
+        let (reply, saved) = bounded(1);
+        let has_other_members =
+            queue.call(move |runtime| runtime.change_consumer(&owned, change, reply))??;
         let after = count()?;
 
-        self.confirm_all(&ids, 1, CONFIRM_TIMEOUT)?;
+        let Admitted { ids, refusal } = queue.wait(&saved, SEND_TIMEOUT)?;
+        if has_other_members {
+            self.confirm_all(&ids, 1, CONFIRM_TIMEOUT)?;
+        } else if let Some(Refusal::Storage(reason)) = refusal {
+            return Err(StorageFailure::new(reason, ids).into());
+        }
         Ok(Reset { before, after })
+    }
+
+    /// See [`Runtime::last_consumer_lags`].
+    #[cfg(feature = "metrics")]
+    pub(crate) fn last_consumer_lags(
+        &self,
+    ) -> Result<Vec<(ConsumerInfo, Option<Duration>)>, Error> {
+        Ok(self.shared.queue.call(|runtime| runtime.last_consumer_lags())?)
     }
 
     /// Checks in a worker of another process. Not a stable API.

@@ -9,12 +9,11 @@ use std::time::Duration;
 use crossbeam_channel::Sender;
 use gossip_protocol::members::{self, State};
 use gossip_protocol::{
-    Connectivity, Cursor, Item, MessageId, Monotonic, Node, NodeId, Now, Origin, StartAt,
-    Subscription, Topic,
+    Cursor, Item, MessageId, Monotonic, Node, NodeId, Now, Origin, StartAt, Subscription, Topic,
 };
 
 use super::Runtime;
-use super::admission::RELAYS;
+use super::admission::{Admitted, RELAYS};
 use crate::consumers::{
     CHECK_IN_WAIT_MAX, Change, CheckIn, ConsumerError, Duty, Key, Members, Start, Table, Write,
     draw_id,
@@ -38,7 +37,7 @@ pub(crate) struct Consumers {
     pub(crate) table: Table,
     values: Subscription,
     /// What the table's members were copied from, and when.
-    members_source: (Option<members::Cursor>, Connectivity),
+    members_source: (Option<members::Cursor>, bool),
     members_read_at: Monotonic,
     are_members_stale: bool,
     /// The check-ins that wait for a change, by consumer and worker.
@@ -77,17 +76,19 @@ impl Runtime {
     }
 
     /// Writes what is due, and answers the workers whose duty has changed.
-    pub(super) fn serve_consumers(&mut self, now: Now) {
+    pub(super) fn serve_consumers(&mut self) {
         let is_needed = self.consumers.is_some() || self.node.has_reserved_values();
+        let clock = self.clock;
         if is_needed && let Ok((consumers, node)) = self.consumers() {
-            consumers.serve(now, node);
+            // Reading the values may have scheduled updates for the time of that.
+            consumers.serve(clock.now(), node);
         }
     }
 
     /// Writes the last positions of this node's workers, and that they have left. Call it before the handover.
     pub(super) fn stop_consumers(&mut self, now: Now) {
         self.consumers.iter_mut().for_each(|consumers| consumers.table.stop(now.monotonic));
-        self.serve_consumers(now);
+        self.serve_consumers();
     }
 
     /// Answers a worker, at once if its standing differs from what it knows.
@@ -113,12 +114,14 @@ impl Runtime {
         }
     }
 
-    /// Makes an operator's change. Returns the ids of the values if another node should confirm them.
+    /// Makes an operator's change, whose values go to `saved` as those of any send do. Returns whether another node
+    /// should confirm them.
     pub(crate) fn change_consumer(
         &mut self,
         name: &str,
         change: Change,
-    ) -> Result<Vec<MessageId>, ConsumerError> {
+        saved: Sender<Admitted>,
+    ) -> Result<bool, ConsumerError> {
         let now = self.clock.now();
         let (consumers, node) = self.consumers()?;
         let table = &consumers.table;
@@ -133,7 +136,9 @@ impl Runtime {
             Change::Remove => table.remove(now.monotonic, name)?,
         };
         let ids = consumers.write(now, node, &writes)?;
-        Ok(if consumers.table.has_other_members() { ids } else { Vec::new() })
+        let has_other_members = consumers.table.has_other_members();
+        self.admission.done.push((saved, Admitted { ids, refusal: None }));
+        Ok(has_other_members)
     }
 }
 
@@ -144,7 +149,7 @@ impl Consumers {
         Self {
             table: Table::new(now.monotonic, members, draw_id()),
             values,
-            members_source: (node.members_revision(), node.connectivity()),
+            members_source: members_source(node),
             members_read_at: now.monotonic,
             are_members_stale: false,
             waits: BTreeMap::new(),
@@ -156,7 +161,7 @@ impl Consumers {
 
     pub(super) fn deadline(&self, node: &Node) -> Option<Monotonic> {
         // A timer or a flush may have changed these since the last turn.
-        if self.members_source != (node.members_revision(), node.connectivity()) {
+        if self.members_source != members_source(node) {
             return Some(Monotonic(0));
         }
         Monotonic::earliest([self.table.deadline(), self.waits_due, Some(self.members_due())])
@@ -255,11 +260,11 @@ impl Consumers {
     }
 
     fn read_members(&mut self, now: Now, node: &mut Node) {
-        let source = (node.members_revision(), node.connectivity());
+        let source = members_source(node);
         self.are_members_stale |= std::mem::replace(&mut self.members_source, source) != source;
 
         // Until the subscription has yielded all values, the table has not caught up either.
-        let is_caught_up = source.1 == Connectivity::CaughtUp && self.values.is_drained();
+        let is_caught_up = node.has_fetched_all() && self.values.is_drained();
         if is_caught_up == self.table.is_caught_up() && now.monotonic < self.members_due() {
             return;
         }
@@ -273,6 +278,11 @@ impl Consumers {
             self.write_or_warn(now, node, &[write]);
         }
     }
+}
+
+/// Returns a value that changes with the members. A node that refuses someone else's value counts as caught up.
+fn members_source(node: &Node) -> (Option<members::Cursor>, bool) {
+    (node.members_revision(), node.has_fetched_all())
 }
 
 /// Returns the members as a node sees them that has yet to catch up, or `None` if it keeps no table.

@@ -116,8 +116,8 @@ struct Signals {
     progress: Mutex<Progress>,
     /// The items that [`StoreReader::read`] has returned.
     backlog: Backlog,
-    /// Whether it serves only one request, and so is no follower.
-    is_brief: AtomicBool,
+    /// Whether it is left out of the followers, whose lag the node reports.
+    is_unlisted: AtomicBool,
 }
 
 /// Changes the settings of a [`StoreReader`] that another thread may be using.
@@ -136,6 +136,11 @@ impl Remote {
             let _ = self.queue.submit(|runtime| runtime.readers.wake_all());
         }
         self.queue.wake();
+    }
+
+    /// Leaves the reader out of the followers: it serves only one request, or its lag is that of a named consumer.
+    pub(crate) fn unlist(&self) {
+        self.signals.is_unlisted.store(true, Ordering::Relaxed);
     }
 
     /// See [`Backlog::set_handled`].
@@ -371,7 +376,7 @@ impl StoreReader {
     /// Says that it serves only one request, and so neither spools nor counts as a follower.
     pub(crate) fn make_brief(&mut self) {
         self.spool = None;
-        self.signals.is_brief.store(true, Ordering::Relaxed);
+        self.remote().unlist();
     }
 
     pub(crate) fn remote(&self) -> Remote {

@@ -498,11 +498,16 @@ impl<'a> Rumor<'a> {
     /// Returns the payload as reports show it. That of a marker is empty, as in a subscription. So is that of a
     /// consumer's value, and listings leave out both.
     pub(crate) fn shown_payload(&self) -> &'a [u8] {
-        match self.retained() {
-            Some((topic, _)) if crate::ids::topic::is_reserved(topic) => &[],
-            Some((_, value)) => value,
-            None => self.payload,
+        if self.is_reserved() {
+            &[]
+        } else {
+            self.retained().map_or(self.payload, |(_, value)| value)
         }
+    }
+
+    /// Whether it sets or clears a value of a named consumer.
+    pub(crate) fn is_reserved(&self) -> bool {
+        self.retained().is_some_and(|(topic, _)| crate::ids::topic::is_reserved(topic))
     }
 
     /// Returns the rumor as it is encoded: without the annotation, and with the order stamp in

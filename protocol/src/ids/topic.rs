@@ -66,6 +66,29 @@ impl Topic {
     }
 }
 
+/// The topics of a subscription. Not a stable API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Filter<'a> {
+    /// Only this one.
+    Topic(&'a str),
+    /// Those that begin with this, apart from [reserved](Topic::RESERVED_PREFIX) ones.
+    Prefix(&'a str),
+}
+
+impl Filter<'_> {
+    /// Returns whether it selects `topic`.
+    #[inline]
+    #[must_use]
+    pub fn matches(self, topic: &str) -> bool {
+        match self {
+            Self::Topic(wanted) => topic == wanted,
+            Self::Prefix(prefix) => {
+                topic.starts_with(prefix) && (!is_reserved(topic) || is_reserved(prefix))
+            }
+        }
+    }
+}
+
 #[inline]
 pub(crate) fn is_reserved(topic: &str) -> bool {
     topic.starts_with(Topic::RESERVED_PREFIX)

@@ -88,7 +88,8 @@ impl Node {
     #[must_use]
     pub fn highest_stamp(&self) -> Option<Stamp> {
         let records = self.broadcast.store.retention_from(0).map(|(_, record)| record);
-        records.map(|record| Stamp { time: record.first_copy().stamp(), id: record.id }).max()
+        let shown = records.filter(|record| !record.first_copy().is_reserved());
+        shown.map(|record| Stamp { time: record.first_copy().stamp(), id: record.id }).max()
     }
 
     /// Encodes the stamp clock for [`Node::restore_clock`]. The result is empty unless stamps are

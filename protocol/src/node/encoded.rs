@@ -11,7 +11,7 @@ use crate::datagram::codec::{
 };
 use crate::ids::MessageId;
 use crate::report::delivery::{Gap, Item, Message, Stamp};
-use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription, content};
+use crate::subscription::{Batch, Entry, STEPS_MAX, Subscription};
 use crate::time::{Now, Wall};
 
 /// The variant number of [`Item::Message`].
@@ -95,7 +95,7 @@ fn put_message(message: &Saved<'_>, is_replayed: bool, to: &mut Vec<u8>) {
     put_u64(copy.stamp(), to);
     put_id(copy.id, to);
 
-    let (topic, payload) = content(message);
+    let (topic, payload) = message.content();
     put_bytes(topic.as_bytes(), to);
     put_bytes(payload, to);
     put_u64(copy.sent_at.0, to);

@@ -15,10 +15,10 @@ use super::Node;
 use crate::broadcast::Draft;
 use crate::datagram::annotation::{MARKER_TOPIC, Retain};
 use crate::ids::MessageId;
-use crate::ids::topic::Topic;
+use crate::ids::topic::{Filter, Topic};
 use crate::report::Refused;
 use crate::report::delivery::{Message, RetainError, Stamp};
-use crate::subscription::{Filter, Subscription, UnknownValues, to_message};
+use crate::subscription::{Subscription, UnknownValues, to_message};
 use crate::time::Now;
 
 impl Node {

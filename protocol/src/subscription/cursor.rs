@@ -137,11 +137,11 @@ impl Cursor {
         self.positions().chain(read_time).chain(self.sent_from.map(Position::of_sent_from))
     }
 
-    /// Like `extend`, but no sender and no read time moves back. Not a stable API.
+    /// Like `extend`, but no sender moves back or is removed, and nor does the read time. Not a stable API.
     #[doc(hidden)]
     pub fn merge(&mut self, positions: impl IntoIterator<Item = Position>) {
         for position in positions {
-            if position.id.sequence == 0 && !position.is_read_time() || self.is_behind(position) {
+            if self.is_behind(position) {
                 self.extend([position]);
             }
         }
@@ -167,11 +167,14 @@ impl Cursor {
         match position.id {
             READ_TIME_ID => self.read_time < position.stamp_time,
             SENT_FROM_ID => self.sent_from != position.stamp_time.map(Wall),
-            id => !self.has_passed(id),
+            id => id.sequence > 0 && !self.has_passed(id),
         }
     }
 
-    pub(super) fn get(&self, origin: Origin) -> Option<Position> {
+    /// Returns the position of one sender. Not a stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn get(&self, origin: Origin) -> Option<Position> {
         self.positions.get(&origin).copied()
     }
 

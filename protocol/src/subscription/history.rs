@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::losses::is_value;
 use super::{
     BATCH_BYTES, Batch, Entry, Filter, Merge, Next, Position, Progress, SKIPPED_MAX, STEPS_MAX,
-    StartAt, Subscription, Wait, content,
+    StartAt, Subscription, Wait,
 };
 use crate::broadcast::Broadcast;
 use crate::broadcast::history::{
@@ -347,7 +347,7 @@ impl<F: FnMut(&Saved<'_>, bool)> Sink for BatchSink<'_, F> {
         let position = Position::new(message.rumor.id, Some(message.rumor.stamp()));
         if self.subscription.wants(message) {
             self.messages += 1;
-            self.bytes += content(message).1.len();
+            self.bytes += message.content().1.len();
             (self.on_message)(message, message.born() < self.replayer.began);
             self.set_progress(Progress::Yielded(position));
         } else {

@@ -9,12 +9,12 @@
 
 use std::time::Duration;
 
-use super::{Cursor, STEPS_MAX, Subscription, content};
+use super::{Cursor, STEPS_MAX, Subscription};
 use crate::broadcast::Broadcast;
 use crate::broadcast::store::{Slot, Store, Usage};
 use crate::config::Limits;
 use crate::ids::MessageId;
-use crate::ids::topic::is_reserved;
+use crate::ids::topic::Filter;
 use crate::report::delivery::Connectivity;
 use crate::time::Monotonic;
 
@@ -23,29 +23,6 @@ const REST_TIME_MAX: Duration = Duration::from_secs(1);
 const REST_MESSAGES_MAX: u64 = STEPS_MAX as u64 / 2;
 /// No cursor stays behind by more than this fraction of the retention. The store keeps the latest quarter.
 const BEHIND_DIVISOR: u64 = 16;
-
-/// The topics of a subscription. Not a stable API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Filter<'a> {
-    /// Only this one.
-    Topic(&'a str),
-    /// Those that begin with this, apart from [reserved](crate::Topic::RESERVED_PREFIX) ones.
-    Prefix(&'a str),
-}
-
-impl Filter<'_> {
-    /// Returns whether it selects `topic`.
-    #[inline]
-    #[must_use]
-    pub fn matches(self, topic: &str) -> bool {
-        match self {
-            Self::Topic(wanted) => topic == wanted,
-            Self::Prefix(prefix) => {
-                topic.starts_with(prefix) && (!is_reserved(topic) || is_reserved(prefix))
-            }
-        }
-    }
-}
 
 /// Watches a node for its resting subscriptions. Not a stable API.
 #[derive(Debug, Default)]
@@ -133,7 +110,7 @@ impl Lookout {
                 return None;
             }
 
-            let (topic, _) = content(&record.as_saved());
+            let (topic, _) = record.as_saved().content();
             if last_topic.replace(topic) != Some(topic) {
                 on_topic(topic);
             }

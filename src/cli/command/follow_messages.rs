@@ -72,6 +72,12 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
 
     platform::keep_freed_memory();
     let stop = Stop::watch(args.timeout, handler.as_ref())?;
+    if args.consumer.is_some() && pipe.is_some() {
+        output::note(
+            "the last lines in a pipe count as waiting until its reader comes back for more, so a \
+             quiet consumer shows a lag; --exec has none",
+        );
+    }
     let lease = args.consumer.as_deref().map(|name| Lease::new(global, args, name)).transpose()?;
     let mut follower = Follower {
         global,
@@ -85,6 +91,7 @@ pub(crate) fn run(global: &Global, args: &Args) -> Result<(), Error> {
         file,
         lease: lease.as_ref(),
         has_subscribed: false,
+        has_warned: false,
         delivered: 0,
         backlog: Arc::default(),
         handled: 0,
@@ -154,6 +161,8 @@ struct Follower<'a> {
     /// Present if printed lines do not count as handled at once.
     pipe: Option<Pipe>,
     has_subscribed: bool,
+    /// Whether a worker has said that its node keeps no history.
+    has_warned: bool,
     /// The number of messages delivered.
     delivered: u64,
     /// The items that have been read from the node, how many of them are handled, and the first message of
@@ -209,7 +218,10 @@ impl Follower<'_> {
             Source::connect(self.global, self.args, self.start(), self.since, &self.backlog);
         self.has_subscribed = source.is_ok();
         let mut source = source?;
-        if self.lease.is_some() && !source.has_history() {
+        if self.lease.is_some()
+            && !source.has_history()
+            && !std::mem::replace(&mut self.has_warned, true)
+        {
             output::warn(&format!(
                 "node {} keeps no history, so the consumer gets a gap for what has left its memory, \
                  even if another node has that on disk; give it a --data-dir",

@@ -52,6 +52,7 @@ pub(super) fn document(routes: &[Route]) -> Value {
 
     let mut schemas = outputs.take_definitions(true);
     schemas.extend(inputs.take_definitions(true));
+    schemas.values_mut().for_each(flatten_enum);
     json!({
         "openapi": "3.1.0",
         "info": { "title": "gossip", "version": env!("CARGO_PKG_VERSION") },
@@ -62,6 +63,19 @@ pub(super) fn document(routes: &[Route]) -> Value {
             "schemas": schemas,
         },
     })
+}
+
+/// Turns a choice of constant strings into an `enum`. Generated clients accept only the first of such a choice.
+fn flatten_enum(schema: &mut Value) {
+    let Some(variants) = schema["oneOf"].as_array() else { return };
+    let words: Option<Vec<_>> = variants.iter().map(|variant| variant["const"].as_str()).collect();
+    let Some(words) = words else { return };
+
+    let text = |schema: &Value| schema["description"].as_str().unwrap_or_default().to_owned();
+    let meanings =
+        words.iter().zip(variants).map(|(word, it)| format!("\n- `{word}`: {}", text(it)));
+    let description = format!("{}\n{}", text(schema), String::from_iter(meanings));
+    *schema = json!({ "type": "string", "enum": words, "description": description });
 }
 
 fn content(all: &[Content], generator: &mut SchemaGenerator) -> Value {

@@ -190,14 +190,14 @@ impl Cluster {
     }
 
     pub(super) fn skip_time(&mut self, time: Duration) {
-        self.now += time;
+        self.now = self.now + time;
         self.run(20 * STEP);
     }
 
     pub(super) fn run(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
-            self.now += STEP;
+            self.now = self.now + STEP;
             for host in 0..self.hosts.len() {
                 if self.hosts[host].table.is_some() {
                     self.step(host);
@@ -292,7 +292,7 @@ impl Cluster {
             me: host.origin,
             live: live.chain([host.origin]).map(|origin| (origin, None)).collect(),
             missing: missing.map(|other| self.hosts[*other].origin.node).collect(),
-            is_caught_up: others.is_empty()
+            is_caught_up: self.hosts.len() == 1
                 || others.iter().any(|it| heard_within(*it, CUT_OFF_TIME).is_some()),
             old: self.old.clone(),
         }

@@ -9,8 +9,8 @@ use crate::consumers::{Change, CheckIn, ConsumerError, ConsumerInfo, Duty, Reset
 use crate::control::fields::Fields;
 use crate::control::wire::{Call, names};
 
-/// Room for the node to count messages twice, and to have a change confirmed.
-const OPERATOR_TIMEOUT: Duration = Duration::from_secs(20);
+/// Room for the node to count messages twice, and to have a change saved and confirmed.
+const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The node's answer, which may be a refusal.
 pub type ConsumerResult<T> = Result<Result<T, ConsumerError>, Error>;
@@ -22,7 +22,7 @@ impl Client {
         self.ask_wrapped(names::CONSUMERS, &())
     }
 
-    /// Changes a consumer. Returns `None` if the node has made the change, but no other has confirmed it.
+    /// Changes a consumer. Returns `None` if the node has made the change, but its crash could undo that.
     pub fn change_consumer(
         &mut self,
         name: &str,

@@ -45,6 +45,9 @@ pub(super) fn follow(
     if let Some(end) = options.end {
         reader.end_at(end);
     }
+    if options.is_worker {
+        reader.remote().unlist();
+    }
     if options.is_patient {
         reader.report_skips_rarely();
     }

@@ -50,10 +50,6 @@ pub(super) struct Monitor {
 #[derive(Clone, Copy, Debug)]
 struct Found {
     at: Monotonic,
-    #[cfg_attr(
-        not(feature = "metrics"),
-        expect(dead_code, reason = "only metrics use old results")
-    )]
     generation: u64,
     oldest: Option<MessageId>,
     /// Its age at that time.
@@ -179,10 +175,12 @@ impl Scan {
     /// Reads on from the history, if the next message is only there.
     fn replay(&mut self) {
         let Some((history, now)) = self.history.clone() else { return };
-        while self.subscription.is_replaying()
-            && let Ok((items, batch)) = self.subscription.replay_dates(now, &*history)
-        {
-            self.on_batch(&items, batch);
+        while self.subscription.is_replaying() {
+            match self.subscription.replay_dates(now, &*history) {
+                Ok((items, batch)) => self.on_batch(&items, batch),
+                // The next round tries again.
+                Err(_) => self.deadline = Monotonic(0),
+            }
             if self.has_reached_goal() || self.deadline <= clock::monotonic() {
                 break;
             }
@@ -205,7 +203,10 @@ impl Scan {
             self.lag.gaps += u64::from(item.born.is_none());
         }
         if self.lag.oldest.is_none() {
-            self.unread.cursor.extend(items.iter().map(|item| item.position).chain(batch.skipped));
+            let Unread { cursor, removed, .. } = &mut self.unread;
+            let removals = batch.skipped.iter().filter(|position| position.id.sequence == 0);
+            removed.extend(removals.filter_map(|removal| cursor.get(removal.id.origin)));
+            cursor.extend(items.iter().map(|item| item.position).chain(batch.skipped));
         }
     }
 
@@ -217,11 +218,13 @@ impl Scan {
             return Step::Ended(None);
         }
 
-        // A gap has no date, but is older than what follows it, and than the scan that first met it.
+        // A gap has no date, but is older than what follows it, and than what an earlier scan has found waiting.
         let born = born.or_else(|| lag.oldest.and(node.unread(&subscription).1));
-        let earlier = consumers.monitor.results.get(&key).filter(|it| it.oldest == lag.oldest);
-        let known_age =
-            earlier.filter(|it| it.oldest.is_some()).map(|it| it.age + now.monotonic.since(it.at));
+        let still_waits = |it: &&Found| {
+            it.oldest.is_some_and(|id| consumers.table.awaits(key, it.generation, id))
+        };
+        let earlier = consumers.monitor.results.get(&key).filter(still_waits);
+        let known_age = lag.oldest.and(earlier).map(|it| it.age + now.monotonic.since(it.at));
         lag.time = born.map(|born| now.wall.since(born)).max(known_age).unwrap_or_default();
 
         let Lag { oldest, time: age, .. } = lag;
@@ -243,7 +246,9 @@ impl Consumers {
 #[cfg(feature = "metrics")]
 impl Runtime {
     /// Describes each consumer, with its lag in time as of the last scan.
-    pub(crate) fn last_consumer_lags(&self) -> Vec<(crate::ConsumerInfo, Option<Duration>)> {
+    pub(crate) fn last_consumer_lags(
+        &self,
+    ) -> Vec<(crate::consumers::ConsumerInfo, Option<Duration>)> {
         let Some(Consumers { table, monitor, .. }) = self.consumers.as_deref() else {
             return Vec::new();
         };

@@ -87,7 +87,7 @@ impl Readers {
         }
 
         let followers = self.followers.iter().filter_map(|signals| signals.upgrade());
-        let followers = followers.filter(|signals| !signals.is_brief.load(Ordering::Relaxed));
+        let followers = followers.filter(|signals| !signals.is_unlisted.load(Ordering::Relaxed));
         followers.map(|signals| signals.status(now, node)).collect()
     }
 

@@ -252,7 +252,8 @@ impl Broadcast {
         fx.counters.delivered += run.len() as u64;
 
         if self.emits_messages {
-            fx.events.extend(run.iter().map(|rumor| Event::Delivered {
+            let shown = run.iter().filter(|rumor| !rumor.is_reserved());
+            fx.events.extend(shown.map(|rumor| Event::Delivered {
                 id: rumor.id,
                 payload: rumor.shown_payload().into(),
                 from,

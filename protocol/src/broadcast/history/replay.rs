@@ -13,7 +13,7 @@ use std::collections::BinaryHeap;
 use super::{Block, Run, Saved};
 use crate::ids::MessageId;
 use crate::ids::set::IdRange;
-use crate::subscription::Filter;
+use crate::ids::topic::Filter;
 use crate::time::Wall;
 
 const CACHE_BYTES: usize = 4 << 20;

@@ -78,6 +78,13 @@ impl<'a> Saved<'a> {
         IdRange::one(id).last_id()
     }
 
+    /// Returns the topic and the payload as a consumer sees them. The payload of a marker is empty.
+    #[inline]
+    pub(crate) fn content(&self) -> (&'a str, &'a [u8]) {
+        let copy = &self.rumor;
+        copy.retained().unwrap_or_else(|| (copy.topic(), copy.payload))
+    }
+
     /// Returns when it was sent at the latest, by this node's clock.
     #[inline]
     pub(crate) fn born(&self) -> Wall {

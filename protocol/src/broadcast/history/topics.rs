@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Saved, unpack};
-use crate::subscription::{Filter, content};
+use crate::ids::topic::Filter;
 
 /// The most that a list takes in memory. That is a thirty-second of a full block.
 const BYTES_MAX: usize = 8 << 10;
@@ -35,7 +35,7 @@ impl BlockTopics {
             let Some(message) = message.filter(|it| it.predecessor().is_none()) else {
                 return Self { names: vec![Box::default()], cut_at: Some(0) };
             };
-            let (topic, _) = content(&message);
+            let (topic, _) = message.content();
             if last.replace(topic) != Some(topic) {
                 topics.insert(topic.as_bytes());
             }

@@ -146,6 +146,7 @@ impl Target {
         options.reports_connectivity = self.args.connectivity;
         options.reports_unknown = self.start == StartAt::Retained;
         options.is_prefix = self.args.topics.topic_prefix.is_some();
+        options.is_worker = self.args.consumer.is_some();
         // Without a file to save, a pipe to look at or a lost node to report, an idle command need not wake.
         options.is_patient = self.args.cursor.is_none()
             && !self.args.prints_with_position()

@@ -30,6 +30,7 @@ const RENEW_INTERVAL: Duration = Duration::from_secs(4);
 const DUTY_AGE_MAX: Duration = Duration::from_millis(100);
 /// The most positions in one check-in, which fit a frame.
 const POSITIONS_MAX: usize = 16_384;
+const REMEDIES: &str = "run `gossip forget-member` for hosts that are gone, or allow overlaps with --ignore-partitions";
 
 pub(super) struct Lease<'a> {
     global: &'a Global,
@@ -85,6 +86,12 @@ impl<'a> Lease<'a> {
         let client = StateDir::from_env()?.load(&global.network)?.client(node)?;
         let request = CheckIn::new(name, (&args.topics).into(), args.beginning().start_at(), LEASE)
             .map_err(|error| refused(&cannot_work(name), &error))?;
+
+        if args.from.is_some() && args.until.is_none() {
+            output::note(&format!(
+                "--from applies only if consumer '{name}' is new; `gossip reset-consumer` moves one that exists"
+            ));
+        }
 
         let link = Arc::new(Mutex::new(Link {
             node,
@@ -222,12 +229,12 @@ impl Link {
         let waits = format!("this worker of consumer '{}' waits", self.request.name);
         match state {
             WorkerState::Standby => output::note(&format!("{waits} while another is active")),
-            WorkerState::CutOff => {
-                output::note(&format!("{waits} until node {} has caught up", self.node))
-            }
+            WorkerState::CutOff => output::note(&format!(
+                "{waits} until node {} has caught up; if it stays cut off, {REMEDIES}",
+                self.node
+            )),
             WorkerState::Minority => output::warn(&format!(
-                "{waits}, because node {} does not see more live members than missing ones; run \
-                 `gossip forget-member` for hosts that are gone, or allow overlaps with --ignore-partitions",
+                "{waits}, because node {} does not see more live members than missing ones; {REMEDIES}",
                 self.node
             )),
             _ => {}

@@ -41,10 +41,10 @@ pub(super) fn answer(result: Result<impl Serialize, Error>) -> Result<Fields, Ex
     Ok(Fields::of(&Some(result)))
 }
 
-/// A change that no other node has confirmed is `None`.
+/// A change that is neither confirmed nor saved is `None`.
 pub(super) fn answer_change(result: Result<Reset, Error>) -> Result<Fields, Exit> {
     match result {
-        Err(Error::Unconfirmed { .. }) => answer(Ok(None::<Reset>)),
+        Err(Error::Unconfirmed { .. } | Error::Storage(_)) => answer(Ok(None::<Reset>)),
         result => answer(result.map(Some)),
     }
 }

@@ -18,8 +18,8 @@ use crate::datagram::history::{
 };
 use crate::effects::Effects;
 use crate::ids::set::{IdRange, IdSet};
+use crate::ids::topic::Filter;
 use crate::ids::{Incarnation, MessageId, NodeId, Origin};
-use crate::subscription::Filter;
 use crate::time::{Monotonic, Wall};
 
 /// The most streams that have not ended. A further member gets no answer, and asks again.

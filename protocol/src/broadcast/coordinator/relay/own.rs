@@ -123,7 +123,7 @@ impl Broadcast {
             // Only this node's own messages use up the window; see `send_window`.
             self.flow.window.on_accepted(store::in_flight_bytes(payload.len()));
             self.holders.on_accepted(id);
-            if self.emits_messages {
+            if self.emits_messages && !rumor.is_reserved() {
                 fx.events.push(Event::Accepted { id, payload: rumor.shown_payload().into() });
             }
         }
