@@ -12,7 +12,7 @@ use super::{Ack, CheckIn, Duty, Shift, Standing, WorkerInfo, WorkerState};
 
 /// How long a node's place in the queue must have lasted. By then it has seen any concurrent write.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
-/// The least time between two writes of a position, and between two changes of the queue.
+/// The least time between two writes of a position, and between two changes of the queue other than leaving it.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUE_INTERVAL: Duration = Duration::from_millis(100);
 /// A node keeps its place through a shorter obstacle, and has learnt the current values before it writes.
@@ -359,6 +359,7 @@ impl Consumer {
         match (has_moved, has_progressed) {
             (false, false) => None,
             _ if cx.is_stopping => Some(cx.now),
+            (true, _) if !self.has_local_workers() => Some(cx.now),
             (true, _) => Some(after(QUEUE_INTERVAL)),
             _ if cx.is_held => Some(cx.now + CHECKPOINT_INTERVAL),
             _ => Some(after(CHECKPOINT_INTERVAL)),
