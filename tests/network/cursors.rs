@@ -289,3 +289,19 @@ fn unnamed_gap_is_marked_and_leaves_a_usable_cursor() {
     assert!(handled.starts_with("true\nfalse\n"), "{handled}");
     assert_eq!(texts(&followed(&lab, "1 --cursor cursor -n 1")), ["2"]);
 }
+
+/// Other topics do not wake a follower. If its cursor stayed before them, their eviction would be a gap.
+#[test]
+fn cursor_of_a_quiet_follower_passes_other_topics() {
+    let lab = Lab::new();
+    lab.start("circular -n 1 --limit messages-max=100");
+    let follower = Background::follow(&lab, "1 --topic orders --cursor cursor");
+    let cursor = || parse(&fs::read_to_string(lab.directory().join("cursor")).unwrap());
+
+    send_numbers(&lab, "1 --topic logs", 1..=150);
+    wait_for("the cursor to pass the logs", || cursor()["positions"][0]["id"] == "1.150");
+    follower.end(Signal::KILL);
+
+    lab.ok("send-message 1 --topic orders apple");
+    assert_eq!(texts(&followed(&lab, "1 --topic orders --cursor cursor -n 1")), ["apple"]);
+}

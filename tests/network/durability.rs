@@ -23,24 +23,24 @@ mod rotation;
 mod until;
 
 /// A `run-node` process, which is killed when it is dropped.
-struct NodeProcess {
+pub(crate) struct NodeProcess {
     child: Child,
     log: Lines,
 }
 
 impl NodeProcess {
-    fn pid(&self) -> i32 {
+    pub(crate) fn pid(&self) -> i32 {
         i32::try_from(self.child.id()).unwrap()
     }
 
     /// Waits for the process to exit, and returns the exit code and the rest of the log.
-    fn finish(mut self) -> (Option<i32>, String) {
+    pub(crate) fn finish(mut self) -> (Option<i32>, String) {
         let log = self.log.rest().join("\n");
         (self.child.wait().unwrap().code(), log)
     }
 
     /// Sends SIGTERM, and returns the same as [`Self::finish`].
-    fn stop(self) -> (Option<i32>, String) {
+    pub(crate) fn stop(self) -> (Option<i32>, String) {
         signal(self.pid(), Signal::TERM);
         self.finish()
     }
@@ -54,14 +54,14 @@ impl Drop for NodeProcess {
 }
 
 /// A new lab with a key in `my.key`.
-fn lab() -> Lab {
+pub(crate) fn lab() -> Lab {
     let lab = Lab::new();
     lab.ok("new-key my.key");
     lab
 }
 
 /// The address of a node. `host` is an offset into the lab's block of ports.
-fn addr(lab: &Lab, host: u16) -> String {
+pub(crate) fn addr(lab: &Lab, host: u16) -> String {
     format!("127.0.0.1:{}", lab.ports_origin() + host)
 }
 
@@ -71,7 +71,7 @@ fn command_line(lab: &Lab, host: u16, options: &str) -> String {
 }
 
 /// Starts a node on the port for `host`, and waits until it listens.
-fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
+pub(crate) fn start(lab: &Lab, host: u16, options: &str) -> NodeProcess {
     let mut command = lab.command(&command_line(lab, host, options));
     let mut child = command.stdout(Stdio::null()).spawn().unwrap();
     let log = Lines::of(child.stderr.take().unwrap());

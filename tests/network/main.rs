@@ -9,6 +9,7 @@ mod cluster;
 mod commands;
 mod confirmed_sends;
 mod consistency;
+mod consumers;
 mod cursors;
 mod debug_log;
 mod durability;

@@ -10,9 +10,11 @@ use serde_json::{Value, json};
 use super::{NodeProcess, addr, command_line, lab, start, texts};
 use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
 
+mod consumers;
 mod cursors;
 mod lines;
 mod responses;
+mod slow_client;
 mod tokens;
 mod until;
 
