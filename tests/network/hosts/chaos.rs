@@ -10,6 +10,7 @@
 
 mod checker;
 mod cluster;
+mod consumers;
 mod faults;
 mod follower;
 mod history;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use checker::{Anomaly, Problem};
 use cluster::Cluster;
+use workload::Traffic;
 
 use crate::harness::TEST_TIMEOUT;
 use crate::harness::hosts::with_hosts;
@@ -50,7 +52,7 @@ fn run_all_faults(strategy: &str) {
         let hosts = net.add_routed(HOST_COUNT, MTU);
         let mut cluster = Cluster::start(net, &hosts, strategy);
 
-        let workload = workload::run(&hosts, seed, |workload| {
+        let workload = workload::run(&hosts, seed, Traffic::ORDINARY, |workload| {
             cluster.settle(workload, TEST_TIMEOUT);
             for fault in faults::schedule(seed, outage_max) {
                 eprintln!("from message {}: {fault:?}", workload.sent_count());
@@ -76,7 +78,7 @@ fn detects_loss_of_all_holders() {
         let mut cluster = Cluster::start(net, &hosts, "flood");
         let holders: Vec<u8> = (1..=HOST_COUNT).take(REPLICAS + 1).collect();
 
-        workload::run(&hosts, setting("GOSSIP_SEED", 1), |workload| {
+        workload::run(&hosts, setting("GOSSIP_SEED", 1), Traffic::ORDINARY, |workload| {
             cluster.settle(workload, TEST_TIMEOUT);
             checker::assert_valid(&cluster.history(workload));
 

@@ -18,20 +18,30 @@ pub(super) struct Cluster<'a> {
     pub(super) net: &'a Hosts,
     pub(super) followers: BTreeMap<u8, Follower<'a>>,
     nodes: BTreeMap<u8, HostNode<'a>>,
-    strategy: &'a str,
+    /// The options of `run-node`, in which `HOST` stands for the host's number.
+    options: String,
     /// The confirmed messages that the followers have had time to read, by serial number.
     due: BTreeMap<usize, Id>,
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn start(net: &'a Hosts, hosts: &'a [Host<'a>], strategy: &'a str) -> Self {
+    pub(super) fn start(net: &'a Hosts, hosts: &'a [Host<'a>], strategy: &str) -> Self {
+        let mut cluster = Self::without_followers(net, hosts, format!("--strategy {strategy}"));
+        cluster.followers = hosts.iter().map(|host| (host.number, Follower::start(host))).collect();
+        cluster
+    }
+
+    pub(super) fn without_followers(
+        net: &'a Hosts,
+        hosts: &'a [Host<'a>],
+        options: String,
+    ) -> Self {
         net.resolve("seeds", hosts.iter().map(Host::ipv4));
         fs::write(net.lab().directory().join("api.token"), API_TOKEN).unwrap();
         net.shell("chmod 600 api.token");
 
-        let nodes = hosts.iter().map(|host| (host.number, start_node(host, strategy))).collect();
-        let followers = hosts.iter().map(|host| (host.number, Follower::start(host))).collect();
-        Self { net, strategy, followers, nodes, due: BTreeMap::new() }
+        let nodes = hosts.iter().map(|host| (host.number, start_node(host, &options))).collect();
+        Self { net, options, followers: BTreeMap::new(), nodes, due: BTreeMap::new() }
     }
 
     /// Makes the router drop the packets from some hosts to others that match an nftables
@@ -52,13 +62,21 @@ impl<'a> Cluster<'a> {
     pub(super) fn replace_nodes(&mut self, hosts: &[u8]) {
         self.signal_nodes(hosts, Signal::KILL);
         // Dropping a node waits for its exit.
-        let vacant: Vec<_> =
-            hosts.iter().map(|host| self.nodes.remove(host).unwrap().host).collect();
+        let vacant: Vec<_> = hosts.iter().map(|host| self.take_node(*host).host).collect();
 
         self.net.heal_routed();
         for host in vacant {
-            self.nodes.insert(host.number, start_node(host, self.strategy));
+            self.start_node(host);
         }
+    }
+
+    /// Leaves a host without a node, until [`Cluster::start_node`].
+    pub(super) fn take_node(&mut self, host: u8) -> HostNode<'a> {
+        self.nodes.remove(&host).unwrap()
+    }
+
+    pub(super) fn start_node(&mut self, host: &'a Host<'a>) {
+        self.nodes.insert(host.number, start_node(host, &self.options));
     }
 
     /// Waits until nodes, clients and followers all work again, so that faults do not add up.
@@ -102,7 +120,8 @@ impl<'a> Cluster<'a> {
     }
 }
 
-fn start_node<'a>(host: &'a Host<'a>, strategy: &str) -> HostNode<'a> {
+fn start_node<'a>(host: &'a Host<'a>, options: &str) -> HostNode<'a> {
+    let options = options.replace("HOST", &host.number.to_string());
     let api = format!("--api {}:{API_PORT} --api-token-file api.token", host.ipv4());
-    host.start(&format!("--join seeds --events off --strategy {strategy} {api}"))
+    host.start(&format!("{options} --join seeds --events off {api}"))
 }

@@ -133,7 +133,7 @@ fn withhold_confirmed_message(cluster: &Cluster<'_>, workload: &Workload, minori
     pause(ANNOUNCEMENT_TIME);
 }
 
-fn cut_off(cluster: &Cluster<'_>, side: &[u8], direction: Direction) {
+pub(super) fn cut_off(cluster: &Cluster<'_>, side: &[u8], direction: Direction) {
     let rest = others(side);
     if matches!(direction, Direction::Inbound | Direction::Both) {
         cluster.drop_packets(&rest, side, ALL_PACKETS);
@@ -143,7 +143,7 @@ fn cut_off(cluster: &Cluster<'_>, side: &[u8], direction: Direction) {
     }
 }
 
-fn draw_hosts(rng: &mut Xoshiro256PlusPlus, count: usize) -> Vec<u8> {
+pub(super) fn draw_hosts(rng: &mut Xoshiro256PlusPlus, count: usize) -> Vec<u8> {
     let mut hosts: Vec<u8> = (1..=HOST_COUNT).collect();
     hosts.shuffle(rng);
     hosts.truncate(count);

@@ -25,10 +25,21 @@ use crate::harness::{TEST_TIMEOUT, finish, pause};
 pub(super) const API_PORT: u16 = 7080;
 pub(super) const API_TOKEN: &str = "token-of-the-chaos-test";
 
-/// The longest pause of a client. All clients then send about 50 messages or 100 kB a second, so
-/// the default retention holds five minutes of traffic, and no gap is due to eviction.
-const INTERVAL_MAX_MS: u64 = 600;
 const BURST_LINES_MAX: usize = 3;
+
+/// What the clients send.
+#[derive(Clone, Copy)]
+pub(super) struct Traffic {
+    pub(super) topic: &'static str,
+    /// The longest pause of a client.
+    pub(super) interval_max_ms: u64,
+}
+
+impl Traffic {
+    /// About 50 messages or 100 kB a second in all, so the default retention holds five minutes of
+    /// traffic, and no gap is due to eviction.
+    pub(super) const ORDINARY: Self = Self { topic: "", interval_max_ms: 600 };
+}
 
 /// The state that the clients share with the test.
 #[derive(Default)]
@@ -46,7 +57,12 @@ struct Log {
 }
 
 /// Runs the clients for as long as `body` takes.
-pub(super) fn run(hosts: &[Host<'_>], seed: u64, body: impl FnOnce(&Workload)) -> Workload {
+pub(super) fn run(
+    hosts: &[Host<'_>],
+    seed: u64,
+    traffic: Traffic,
+    body: impl FnOnce(&Workload),
+) -> Workload {
     let workload = Workload::default();
     let mut seeds = Xoshiro256PlusPlus::seed_from_u64(seed);
 
@@ -55,7 +71,7 @@ pub(super) fn run(hosts: &[Host<'_>], seed: u64, body: impl FnOnce(&Workload)) -
         for client in clients() {
             let host = &hosts[usize::from(client.host) - 1];
             let rng = Xoshiro256PlusPlus::seed_from_u64(seeds.random());
-            let worker = Worker { workload: &workload, client, host, rng };
+            let worker = Worker { workload: &workload, client, host, traffic, rng };
             let thread = thread::Builder::new().name(format!("{client:?}"));
             thread.spawn_scoped(scope, || worker.run()).unwrap();
         }
@@ -140,6 +156,7 @@ struct Worker<'a> {
     workload: &'a Workload,
     client: Client,
     host: &'a Host<'a>,
+    traffic: Traffic,
     rng: Xoshiro256PlusPlus,
 }
 
@@ -156,8 +173,8 @@ impl Worker<'_> {
 
     /// Runs one `send-message` process, until it fails or the workload stops.
     fn run_pipe(&mut self) {
-        let mut command =
-            self.host.command(&format!("send-message local - --replicas {REPLICAS} --timeout 8s"));
+        let options = format!("--topic={} --replicas {REPLICAS} --timeout 8s", self.traffic.topic);
+        let mut command = self.host.command(&format!("send-message local - {options}"));
         let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
         let ids = BufReader::new(child.stdout.take().unwrap()).lines();
         let (written, serials) = unbounded();
@@ -194,7 +211,8 @@ impl Worker<'_> {
     fn post(&mut self) {
         let (serial, text) = self.next_message();
         let ip = self.host.ipv4();
-        let url = format!("http://{ip}:{API_PORT}/v1/messages?replicas={REPLICAS}&timeout=3s");
+        let query = format!("topic={}&replicas={REPLICAS}&timeout=3s", self.traffic.topic);
+        let url = format!("http://{ip}:{API_PORT}/v1/messages?{query}");
         let request = minreq::post(url)
             .with_header("Authorization", format!("Bearer {API_TOKEN}"))
             .with_timeout(TEST_TIMEOUT.as_secs())
@@ -229,6 +247,6 @@ impl Worker<'_> {
     }
 
     fn pace(&mut self) {
-        pause(Duration::from_millis(self.rng.random_range(0..INTERVAL_MAX_MS)));
+        pause(Duration::from_millis(self.rng.random_range(0..self.traffic.interval_max_ms)));
     }
 }
