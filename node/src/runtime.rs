@@ -356,11 +356,13 @@ impl Runtime {
         while self.state != State::Ended {
             // Message events copy their payloads, so enable them only if there is a subscriber.
             self.node.tell_messages(!self.subscribers.is_empty());
+            let stored_before = self.node.stored().end;
             now = self.receive(now, &mut buffer, &mut out);
             if self.serve_commands() {
                 now = self.clock.now();
             }
             now = self.admit_messages(now);
+            self.queue.on_stored(self.node.stored().end.saturating_sub(stored_before));
             self.run_due_work(now);
 
             // Reply after flushing: waking a client first would delay the outgoing datagrams.

@@ -58,6 +58,8 @@ pub(crate) struct CommandQueue {
     addr: SocketAddr,
     /// Whether commands may be waiting. While this is set, a new command sends no further wake-up.
     waiting: AtomicBool,
+    /// Whether messages last arrived several at a time.
+    is_streaming: AtomicBool,
     is_stopped: AtomicBool,
     /// Holds the node after the loop has stopped, so that subscriptions can finish reading.
     stopped_node: Mutex<Option<Box<Node>>>,
@@ -104,6 +106,7 @@ impl CommandQueue {
             socket: Arc::downgrade(&socket),
             addr,
             waiting: AtomicBool::new(false),
+            is_streaming: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
             stopped_node: Mutex::new(None),
         });
@@ -182,7 +185,9 @@ impl CommandQueue {
             let was_stopped = self.is_stopped();
             // A stopped loop sends nothing more, but it may have replied before it stopped.
             let wait = if was_stopped { Duration::ZERO } else { step.min(timeout) };
-            match receive(answer, wait) {
+            // In a stream the answer is near, and a thread that yields first lets the loop fill larger batches.
+            let is_streaming = self.is_streaming.load(Ordering::Relaxed);
+            match if is_streaming { answer.recv_timeout(wait) } else { receive(answer, wait) } {
                 Ok(reply) => return Ok(reply),
                 Err(RecvTimeoutError::Disconnected) => return Err(Unanswered::Closed),
                 Err(RecvTimeoutError::Timeout) if was_stopped => return Err(Unanswered::Closed),
@@ -195,6 +200,13 @@ impl CommandQueue {
             if timeout.is_zero() {
                 return Err(Unanswered::Busy);
             }
+        }
+    }
+
+    /// Notes how many messages one turn of the loop has stored.
+    pub(super) fn on_stored(&self, messages: u64) {
+        if messages > 0 {
+            self.is_streaming.store(messages > 1, Ordering::Relaxed);
         }
     }
 

@@ -20,6 +20,7 @@ use crate::consumers::{
 };
 
 pub(crate) mod lag;
+mod traffic;
 
 use lag::Monitor;
 

@@ -13,7 +13,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use crate::datagram::codec;
+use crate::datagram::codec::{self, take_bytes, take_u64};
 use crate::ids::MessageId;
 use crate::ids::topic::Topic;
 
@@ -91,11 +91,7 @@ impl<'a> Annotation<'a> {
 
     #[inline]
     fn after_age(bytes: &[u8]) -> &[u8] {
-        if bytes.is_empty() {
-            return bytes;
-        }
-        let rest = Annotation::split(bytes).map(|(_, rest)| rest).filter(|rest| !rest.is_empty());
-        rest.map_or(&[], |rest| split_age(rest).1)
+        split_age(after_topic(bytes)).1
     }
 
     /// Decodes and validates untrusted bytes.
@@ -111,25 +107,16 @@ impl<'a> Annotation<'a> {
         if bytes.is_empty() { Self::default() } else { Self::decode(bytes).unwrap_or_default() }
     }
 
-    /// Like [`Annotation::of`], but returns only the lead. It has a fast path, because every node
-    /// reads the lead several times.
+    /// Like [`Annotation::of`], but returns only the lead.
     #[inline]
-    pub(crate) fn lead_ns(bytes: &[u8]) -> u64 {
-        match bytes {
-            // The lead is the first field, so a leading zero byte means that there is none.
-            [] | [0, ..] => 0,
-            _ => Annotation::of(bytes).lead_ns,
-        }
+    pub(crate) fn lead_ns(mut bytes: &[u8]) -> u64 {
+        take_u64(&mut bytes).unwrap_or(0)
     }
 
     /// Returns the age that the message had when this copy was sent; zero if it states none.
     #[inline]
     pub(crate) fn age(bytes: &[u8]) -> Duration {
-        if bytes.is_empty() {
-            return Duration::ZERO;
-        }
-        let Some((_, rest)) = Annotation::split(bytes) else { return Duration::ZERO };
-        let (age_ms, _) = split_age(rest);
+        let (age_ms, _) = split_age(after_topic(bytes));
         Duration::from_millis(age_ms)
     }
 
@@ -157,18 +144,29 @@ impl<'a> Annotation<'a> {
     }
 
     /// Decodes the lead and the topic, and returns them with the remaining bytes.
-    fn split(bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
+    #[inline]
+    fn split(mut bytes: &'a [u8]) -> Option<(Self, &'a [u8])> {
         if bytes.is_empty() {
             return Some((Self::default(), bytes));
         }
-        let ((lead_ns, topic), used) = codec::decode_prefix(bytes).ok()?;
-        Some((Self { lead_ns, topic }, &bytes[used..]))
+        let lead_ns = take_u64(&mut bytes)?;
+        let topic = str::from_utf8(take_bytes(&mut bytes)?).ok()?;
+        Some((Self { lead_ns, topic }, bytes))
     }
 }
 
+/// Returns the bytes after the topic. Each subscription asks for them several times per message, so this does not
+/// check the topic's text.
+#[inline]
+fn after_topic(mut bytes: &[u8]) -> &[u8] {
+    let topic = take_u64(&mut bytes).and_then(|_| take_bytes(&mut bytes));
+    if topic.is_some() { bytes } else { &[] }
+}
+
 /// Splits the bytes after the topic into the age in milliseconds and any later fields.
-fn split_age(bytes: &[u8]) -> (u64, &[u8]) {
-    codec::decode_prefix(bytes).map_or((0, &[]), |(age_ms, used)| (age_ms, &bytes[used..]))
+#[inline]
+fn split_age(mut bytes: &[u8]) -> (u64, &[u8]) {
+    take_u64(&mut bytes).map_or((0, &[]), |age_ms| (age_ms, bytes))
 }
 
 fn millis(age: Duration) -> u64 {

@@ -14,6 +14,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use gossip_protocol::{Batch, Dated, MessageId, Monotonic, Node, Now, StartAt, Subscription, Wall};
 
 use super::Consumers;
+use super::traffic::{Reading, Traffic};
 use crate::consumers::{Key, Lag, Topics, Unread};
 use crate::runtime::command_queue::{CommandQueue, Unanswered};
 use crate::runtime::readers::History;
@@ -43,6 +44,8 @@ pub(crate) enum Goal {
 #[derive(Debug)]
 pub(super) struct Monitor {
     results: BTreeMap<Key, Found>,
+    /// `None` before the first round.
+    traffic: Option<Traffic>,
     /// The thread ends when this is dropped.
     _alive: Sender<Infallible>,
 }
@@ -67,7 +70,7 @@ impl Monitor {
                 "the metrics will lack the lag of consumers: cannot start a thread: {error}"
             );
         }
-        Self { results: BTreeMap::new(), _alive }
+        Self { results: BTreeMap::new(), traffic: None, _alive }
     }
 }
 
@@ -76,12 +79,31 @@ fn watch(queue: &Weak<CommandQueue>, alive: &Receiver<Infallible>) {
     while receive(alive, interval) == Err(RecvTimeoutError::Timeout)
         && let Some(queue) = queue.upgrade()
     {
-        let keys = queue.call(|runtime| runtime.consumers.as_mut().map(|it| it.begin_round()));
-        let keys = keys.ok().flatten().unwrap_or_default();
         // A node that is overloaded gets no results in this round.
+        let keys = begin_round(&queue).unwrap_or_default();
         let _ = measure(&queue, &keys, Goal::Oldest);
         interval = (INTERVAL_EACH * keys.len() as u32).clamp(INTERVAL_MIN, INTERVAL_MAX);
     }
+}
+
+/// Reads what has arrived since the last round, and returns the consumers to scan.
+fn begin_round(queue: &CommandQueue) -> Result<Vec<Key>, Unanswered> {
+    let keys = queue.call(|runtime| {
+        let now = runtime.clock.now();
+        runtime
+            .consumers()
+            .map(|(consumers, node)| consumers.begin_round(now, node))
+            .unwrap_or_default()
+    })?;
+
+    let read = |runtime: &mut Runtime| {
+        let (now, Runtime { consumers, node, .. }) = (runtime.clock.now(), runtime);
+        let traffic = consumers.as_mut().and_then(|it| it.monitor.traffic.as_mut());
+        traffic.is_none_or(|it| (0..BATCHES_PER_TURN).any(|_| it.read(now, node) == Reading::Ended))
+    };
+    let deadline = clock::monotonic() + ROUND_TIME / 2;
+    while !queue.call(read)? && clock::monotonic() < deadline {}
+    Ok(keys)
 }
 
 /// Scans these consumers, which share the time of one round.
@@ -133,10 +155,13 @@ impl Scan {
         let history = runtime.readers.history.clone().map(|history| (history, now.wall));
         let Ok((consumers, node)) = runtime.consumers() else { return Step::Ended(None) };
         let is_current = consumers.table.is_current(now.monotonic, key);
-        let Some(unread) = consumers.table.unread(key).filter(|_| is_current) else {
+        let Some(mut unread) = consumers.table.unread(key).filter(|_| is_current) else {
             return Step::Ended(None);
         };
 
+        if let Some(traffic) = &consumers.monitor.traffic {
+            traffic.skip_for(&mut unread);
+        }
         let start = StartAt::Cursor(unread.cursor.clone());
         let mut subscription = node.subscribe(unread.topics.start().cloned(), start);
         if matches!(unread.topics, Topics::Prefix(_)) {
@@ -236,8 +261,14 @@ impl Scan {
 
 impl Consumers {
     /// Returns the consumers to scan, and forgets the results of any others.
-    fn begin_round(&mut self) -> Vec<Key> {
+    fn begin_round(&mut self, now: Now, node: &Node) -> Vec<Key> {
         let keys = Vec::from_iter(self.table.keys());
+
+        // For a single consumer, its own scan is cheaper.
+        let earlier = self.monitor.traffic.take();
+        let next = || earlier.map_or_else(|| Traffic::from_now(now, node), |it| it.next(node));
+        self.monitor.traffic = (keys.len() > 1).then(next);
+
         self.monitor.results.retain(|key, _| keys.binary_search(key).is_ok());
         keys
     }
