@@ -590,6 +590,7 @@ const FORMER_FAILURES: &[u64] = &[
     1_799_437_000_276, // Own messages are in the waiting room.
     1_799_437_000_374, // Fetched history is dropped before a new follower has read it.
     1_799_437_000_476, // A full waiting room cuts the gap timeout short.
+    1_799_590_001_044, // The same, and no other member has a history.
     3_000_633, // A gap from before the first read waits until the store has evicted what dates it.
     3_000_987, // Half the retention arrives in the instant in which a hole is given up.
 ];

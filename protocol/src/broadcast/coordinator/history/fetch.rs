@@ -272,7 +272,7 @@ impl Fetch {
         if self.sources.have_answered(census) {
             self.sought.abandon_noted(fx, store, offered, conditions);
         }
-        if let Some(wait) = self.sought.note(&mut store.ledger, offered, conditions) {
+        if let Some(wait) = self.sought.note(fx.now, &mut store.ledger, offered, conditions) {
             self.sources.iter_mut().for_each(|source| source.answers_from = fx.now + wait);
         }
     }

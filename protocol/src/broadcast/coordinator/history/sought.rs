@@ -19,6 +19,8 @@ pub(super) struct Sought {
     ids: IdSet,
     /// The part that is abandoned next, unless a source offers it.
     noted: IdSet,
+    /// When its gap timeout ends, if memory has cut that short.
+    noted_until: Monotonic,
     /// The ledger's version at the last scan; `None` before the first.
     scanned_version: Option<u64>,
     /// Whether the history was empty at this start, and has yet to be filled.
@@ -93,6 +95,7 @@ impl Sought {
     /// catalogue shows whether its member has them.
     pub(super) fn note(
         &mut self,
+        now: Monotonic,
         ledger: &mut Ledger,
         offered: &IdSet,
         conditions: &Conditions<'_>,
@@ -105,8 +108,10 @@ impl Sought {
 
         // A full waiting room cuts the gap timeout short to free memory. A wait for the disk takes none.
         let history = ledger.history.as_mut().filter(|_| !self.noted.is_empty())?;
-        let is_early = std::mem::take(&mut history.has_given_up_early);
-        Some(if is_early { conditions.gap_timeout } else { conditions.saving_time() })
+        if std::mem::take(&mut history.has_given_up_early) {
+            self.noted_until = now + conditions.gap_timeout;
+        }
+        Some(self.noted_until.since(now).max(conditions.saving_time()))
     }
 
     /// Notes ids that were struck from an offer. A new catalogue would only offer them again.
@@ -122,6 +127,11 @@ impl Sought {
         offered: &IdSet,
         conditions: &Conditions<'_>,
     ) {
+        // Members without a history have no catalogue to wait for.
+        if fx.now < self.noted_until {
+            return;
+        }
+
         let noted = std::mem::take(&mut self.noted);
         for ids in noted.ids().iter().flat_map(|ids| offered.ids().missing_in(ids)) {
             if self.is_loss(fx, store, ids) {
