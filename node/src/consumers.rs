@@ -1,15 +1,15 @@
 //! Named consumers: the cluster keeps a consumer's position, and one of its workers is active.
 //!
-//! This needs no consensus, because delivery is at least once. A consumer is three [retained values](values),
+//! This needs no consensus, because delivery is at least once. A consumer is three retained values,
 //! which any node may overwrite:
 //!
 //! - **Positions only grow.** A node merges all that it sees of one *generation*, sender by sender, so a stale
 //!   write can cause repeats but no loss. A reset begins a new generation.
 //! - **The first live node in the queue is active.** A node with workers adds itself at the back, and does so
 //!   again if a concurrent write has dropped it. It begins once its place has lasted for a second.
-//! - **Only the larger side of a partition works**, as the node's [view](view) of the members tells.
+//! - **Only the larger side of a partition works**, as the node's view of the members tells.
 //!
-//! The [`Table`] has these rules, and is pure: the runtime feeds it values, views and the time, and sends what it
+//! The `Table` has these rules, and is pure: the runtime feeds it values, views and the time, and sends what it
 //! writes. A worker *checks in* to acknowledge items, renew its lease and learn its [`Duty`].
 
 use std::fmt;
