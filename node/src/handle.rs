@@ -21,7 +21,7 @@ use crate::subscription::Subscription;
 
 #[cfg(feature = "async")]
 pub(crate) mod asynchronous;
-pub(crate) mod consuming;
+mod consuming;
 pub(crate) mod ending;
 mod loop_thread;
 #[cfg(feature = "control")]

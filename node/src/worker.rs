@@ -11,11 +11,11 @@ use crate::consumers::{
     Ack, CHECK_IN_WAIT_MAX, CheckIn, Duty, Shift, Standing, Topics, WorkerState,
 };
 use crate::error::Error;
-use crate::handle::consuming::check_in;
 use crate::handle::{Handle, Selection};
 use crate::reader::Reader;
 use crate::runtime::caller::Caller;
 use crate::runtime::clock;
+use crate::runtime::command_queue::ANSWER_TIMEOUT;
 
 #[cfg(feature = "async")]
 mod asynchronous;
@@ -263,6 +263,11 @@ impl Worker {
         self.checked_at = clock::monotonic();
         Ok(())
     }
+}
+
+pub(crate) async fn check_in(caller: Caller<'_>, request: CheckIn) -> Result<Duty, Error> {
+    let timeout = CHECK_IN_WAIT_MAX + ANSWER_TIMEOUT;
+    Ok(caller.ask(timeout, |runtime, reply| runtime.on_check_in(request, reply)).await??)
 }
 
 impl Reading {

@@ -6,16 +6,12 @@ use crossbeam_channel::bounded;
 use gossip_protocol::{MessageId, StartAt};
 
 use super::Handle;
-use crate::consumers::{
-    CHECK_IN_WAIT_MAX, Change, CheckIn, ConsumerError, ConsumerInfo, Duty, Key, Lag, Reset,
-};
+use crate::consumers::{Change, CheckIn, ConsumerError, ConsumerInfo, Duty, Key, Lag, Reset};
 use crate::error::{Error, StorageFailure};
 use crate::runtime::Runtime;
 use crate::runtime::admission::{Admitted, Refusal, SEND_TIMEOUT};
-use crate::runtime::caller::Caller;
-use crate::runtime::command_queue::ANSWER_TIMEOUT;
 use crate::runtime::consumers::lag::{self, Goal};
-use crate::worker::{Consumer, Worker};
+use crate::worker::{Consumer, Worker, check_in};
 
 /// How long a change waits until another node has it.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
@@ -126,9 +122,4 @@ impl Handle {
         // If the node is overloaded, the worker's lease runs out instead.
         let _ = self.shared.queue.submit(move |runtime| runtime.on_worker_lost(&name, worker));
     }
-}
-
-pub(crate) async fn check_in(caller: Caller<'_>, request: CheckIn) -> Result<Duty, Error> {
-    let timeout = CHECK_IN_WAIT_MAX + ANSWER_TIMEOUT;
-    Ok(caller.ask(timeout, |runtime, reply| runtime.on_check_in(request, reply)).await??)
 }

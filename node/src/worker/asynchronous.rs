@@ -7,10 +7,9 @@ use std::sync::Arc;
 use futures_util::future::{Either, select};
 use gossip_protocol::Item;
 
-use super::Worker;
+use super::{Worker, check_in};
 use crate::consumers::{CHECK_IN_WAIT_MAX, CheckIn};
 use crate::error::Error;
-use crate::handle::consuming::check_in;
 use crate::runtime::caller::Caller;
 
 /// Like [`Worker`], with futures; see [`AsyncHandle::consume`](crate::AsyncHandle::consume).
