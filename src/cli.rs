@@ -145,6 +145,12 @@ enum Command {
     /// Use these commands with a node that another program embeds
     #[command(after_help = attach_node::EXAMPLES)]
     AttachNode(attach_node::Args),
+    /// Generate a shell completion script
+    #[command(after_help = completions::EXAMPLES)]
+    Completions(completions::Args),
+    /// Generate man pages
+    #[command(after_help = man_pages::EXAMPLES)]
+    Man(man_pages::Args),
     /// List the members of a network on all hosts
     #[command(after_help = list_members::EXAMPLES)]
     ListMembers(list_members::Args),
@@ -160,6 +166,12 @@ enum Command {
     /// Stream a node's messages in order, or run a command for each
     #[command(after_help = follow_messages::EXAMPLES)]
     FollowMessages(follow_messages::Args),
+    /// List a node's retained values: the current value of each topic
+    #[command(after_help = get_retained::EXAMPLES)]
+    GetRetained(get_retained::Args),
+    /// Wait until a message has reached all nodes, or a fraction of them
+    #[command(after_help = wait_message::EXAMPLES)]
+    WaitMessage(wait_message::Args),
     /// List the named consumers, with their workers and their lag
     #[command(after_help = list_consumers::EXAMPLES)]
     ListConsumers(list_consumers::Args),
@@ -172,12 +184,6 @@ enum Command {
     /// Delete a named consumer and its position
     #[command(after_help = remove_consumer::EXAMPLES)]
     RemoveConsumer(remove_consumer::Args),
-    /// List a node's retained values: the current value of each topic
-    #[command(after_help = get_retained::EXAMPLES)]
-    GetRetained(get_retained::Args),
-    /// Wait until a message has reached all nodes, or a fraction of them
-    #[command(after_help = wait_message::EXAMPLES)]
-    WaitMessage(wait_message::Args),
     /// Summarise the health of each network
     #[command(after_help = status::EXAMPLES)]
     Status(cluster_view::SurveyOptions),
@@ -263,12 +269,6 @@ enum Command {
     /// Merge the results of an experiment's shards
     #[command(after_help = merge_results::EXAMPLES)]
     MergeResults(merge_results::Args),
-    /// Generate a shell completion script
-    #[command(after_help = completions::EXAMPLES)]
-    Completions(completions::Args),
-    /// Generate man pages
-    #[command(after_help = man_pages::EXAMPLES)]
-    Man(man_pages::Args),
     /// Show help for a command or topic
     #[command(after_help = help::HELP_EXAMPLES)]
     Help(help::Args),
