@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::{NodeProcess, addr, command_line, lab, start, texts};
-use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, finish, signal, wait_for};
+use crate::harness::{self, Lab, Lines, TEST_TIMEOUT, signal, wait_for};
 
 mod consumers;
 mod cursors;
@@ -416,27 +416,6 @@ fn reads_have_no_wildcards_and_no_clearings() {
             items.len() == count && items.iter().all(|item| item["event"] == "delivered"),
             "{read}"
         );
-    }
-}
-
-#[test]
-#[ignore = "needs python3"]
-fn documented_consumer_resumes_from_its_cursor() {
-    let page = include_str!("../../../docs/embed/http-api.md");
-    let script = page.split("```python\n").nth(1).unwrap().split("```").next().unwrap();
-    let lab = lab();
-    let script = script.replace("127.0.0.1:7080", &addr(&lab, API));
-    let _node = serve(&lab, "");
-    fs::write(lab.directory().join("api.token"), "0123456789abcdef\n").unwrap();
-    let cursor = || fs::read(lab.directory().join("cursor.json")).ok();
-    for text in ["apple", "banana"] {
-        ask(&lab, "POST /v1/messages?topic=orders", text, 200);
-        let before = cursor();
-        let mut consumer = lab.tool("python3").args(["-c", &script]).spawn().unwrap();
-        wait_for("a saved cursor", || cursor() != before);
-        consumer.kill().unwrap();
-        let printed = finish(consumer).stdout;
-        assert!(printed.lines().count() == 1 && printed.contains(text), "{printed}");
     }
 }
 

@@ -1,12 +1,13 @@
 //! `POST /v1/reads?consumer=`, and the routes under `/v1/consumers`.
 
+use std::fs;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 
-use super::{AUTHORIZED, NodeProcess, answer, ask, lab, open, serve};
+use super::{API, AUTHORIZED, NodeProcess, addr, answer, ask, lab, open, serve};
 use crate::follow::{followed, send_numbers, texts};
-use crate::harness::{Lab, wait_for};
+use crate::harness::{Lab, finish, wait_for};
 
 const READ: &str = "POST /v1/reads?topic=orders&consumer=billing";
 
@@ -66,6 +67,31 @@ fn only_posting_its_cursor_acknowledges_a_batch() {
     assert_eq!(listed(&lab)["lag_messages"], 0);
     // An old cursor does not rewind the consumer.
     assert!(orders(&read(&lab, "timeout=50ms", Some(&first))).is_empty());
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn documented_consumer_resumes_from_its_cursor() {
+    let lab = lab();
+    let _node = serve(&lab, "--timing discovery-time=100ms");
+    lab.ok("check-node 1 --caught-up --timeout 60s");
+    fs::write(lab.directory().join("api.token"), "0123456789abcdef\n").unwrap();
+
+    // The next run need not wait a minute for the lease of the one that was killed.
+    let page = include_str!("../../../../docs/embed/http-api.md");
+    let script = page.split("```python\n").nth(1).unwrap().split("```").next().unwrap();
+    let script = script.replace("127.0.0.1:7080", &addr(&lab, API));
+    let script = script.replace("consumer=billing", "consumer=billing&lease=5s");
+
+    for text in ["apple", "banana"] {
+        ask(&lab, "POST /v1/messages?topic=orders", text, 200);
+        let mut worker = lab.tool("python3").args(["-c", &script]).spawn().unwrap();
+        wait_for("the acknowledgement", || listed(&lab)["lag_messages"] == 0);
+        worker.kill().unwrap();
+
+        let printed = finish(worker).stdout;
+        assert!(printed.lines().count() == 1 && printed.contains(text), "{printed}");
+    }
 }
 
 /// A read without a cursor is a new worker, which begins when the lease of the first has ended.
