@@ -37,6 +37,7 @@ mod reply;
 pub(super) mod responses;
 mod route;
 mod routes;
+mod selection;
 mod sending;
 mod token;
 mod until;

@@ -10,8 +10,7 @@ use schemars::JsonSchema;
 
 use super::pieces;
 use super::query::Query;
-use super::reading::connectivity_line;
-use super::reply::{Refusal, Reply};
+use super::reply::{self, Refusal, Reply};
 use crate::api;
 use crate::cli::follow::cursor_format::Contents;
 
@@ -134,4 +133,8 @@ impl Page {
             Ok(writeln!(to, "}}")?)
         })
     }
+}
+
+pub(super) fn connectivity_line(is_caught_up: bool) -> String {
+    reply::json(&if is_caught_up { api::Followed::CaughtUp } else { api::Followed::CutOff })
 }

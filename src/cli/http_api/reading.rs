@@ -12,30 +12,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use gossip_node::http::{Request, Sent, SideDoor};
-use gossip_node::runtime::{CATCH_UP_TIMEOUT, clock};
-use gossip_node::{Error, Lifetime, Offered, Outlet, Reader};
+use gossip_node::runtime::CATCH_UP_TIMEOUT;
+use gossip_node::{Error, Lifetime, Offered, Outlet};
 use gossip_protocol::{Connectivity, Cursor, Item, StartAt};
 use serde_json::json;
 
-use super::page::{Page, Patience};
-use super::query::{DEFAULT_TIMEOUT, Query, body};
+use super::page::{Page, Patience, connectivity_line};
+use super::query::{DEFAULT_TIMEOUT, Query};
 use super::reply::{self, Refusal, Reply, Status};
+use super::selection::{Selection, reader, selection};
 use super::{Api, pieces, until, working};
 use crate::api;
 use crate::cli::args::beginning::Beginning;
-use crate::cli::args::topics::Topics;
-use crate::cli::follow::cursor_format::{self, ReadState, Since};
+use crate::cli::follow::cursor_format::{self, ReadState};
 use crate::cli::render::escape;
 use crate::cli::render::item::value_json;
 use crate::cli::values::Lacking;
-
-/// What a subscription selects, and where it begins.
-pub(super) struct Selection {
-    pub(super) topics: Topics,
-    pub(super) start: StartAt,
-    since: Option<Since>,
-    pub(super) state: ReadState,
-}
 
 /// Lets the node's loop write a lone item to a stream, which saves a switch of threads.
 #[derive(Debug, Default)]
@@ -49,41 +41,6 @@ impl Outlet for StreamOutlet {
             Sent::Nothing => Offered::Refused(item),
         }
     }
-}
-
-pub(super) fn reader(
-    api: &Api,
-    query: &Query,
-    topics: &Topics,
-    start: StartAt,
-    since: Option<&Since>,
-    lifetime: Lifetime,
-) -> Result<Reader, Refusal> {
-    until::check(query, &start)?;
-
-    // The uptime of another host or boot means nothing here.
-    let since = since
-        .filter(|since| Some(&since.boot_id) == api.boot_id.as_ref())
-        .map(|since| Duration::from_micros(since.uptime_us))
-        .filter(|uptime| *uptime <= clock::uptime());
-    let is_prefix = topics.topic_prefix.is_some();
-    let topic = topics.start().cloned();
-    let mut reader = api.node.shared_reader(
-        &api.payloads,
-        topic,
-        is_prefix,
-        (start, query.until),
-        since,
-        lifetime,
-    )?;
-    if query.connectivity {
-        reader.report_connectivity();
-    }
-    Ok(reader)
-}
-
-pub(super) fn connectivity_line(is_caught_up: bool) -> String {
-    reply::json(&if is_caught_up { api::Followed::CaughtUp } else { api::Followed::CutOff })
 }
 
 pub(super) fn follow(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {
@@ -158,50 +115,6 @@ fn consumer_of(query: &Query, selection: &Selection) -> Result<Option<String>, R
         return Err(Status::UNPROCESSABLE.refuse("conflicting parameters", why));
     }
     Ok(name.cloned())
-}
-
-fn selection(api: &Api, query: &Query, request: &mut Request) -> Result<Selection, Refusal> {
-    let body = body(request, &api.documents, cursor_format::BYTES_MAX)?;
-    let body = body.as_ref();
-    let from = query.from.unwrap_or_default();
-    if from == Beginning::Retained {
-        return Err(Status::UNPROCESSABLE.refuse(
-            "retained values have no cursor",
-            "only GET /v1/messages takes from=retained",
-        ));
-    }
-
-    if matches!(body.trim_ascii(), b"" | b"null") {
-        let uptime_us = u64::try_from(clock::uptime().as_micros()).unwrap_or(0);
-        let boot_id = api.boot_id.clone().filter(|_| from == Beginning::Now);
-        let since = boot_id.map(|boot_id| Since { boot_id, uptime_us });
-        // Only a subscription with a cursor dates it.
-        let start = from.cursor().map_or(StartAt::Now, StartAt::Cursor);
-        return Ok(Selection {
-            topics: query.topics.clone(),
-            start,
-            since,
-            state: ReadState::default(),
-        });
-    }
-
-    let why = match cursor_format::decode_with(body) {
-        Ok(((topics, ..), _)) if query.topics.start().is_some() && topics != query.topics => {
-            format!("it follows {topics}, and has skipped all others")
-        }
-        Ok((_, state))
-            if query.consumer.is_some()
-                && query.consumer.as_ref() != state.worker.as_ref().map(|it| &it.consumer) =>
-        {
-            "it is not from a read of this consumer".into()
-        }
-        Ok(((topics, cursor, since), mut state)) => {
-            state.caught_up = state.caught_up.filter(|_| query.connectivity);
-            return Ok(Selection { topics, start: StartAt::Cursor(cursor), since, state });
-        }
-        Err(error) => error.to_string(),
-    };
-    Err(Status::UNPROCESSABLE.refuse("the body is not a usable cursor", why))
 }
 
 pub(super) fn retained(api: &Api, query: &Query, request: &mut Request) -> Result<Reply, Refusal> {

@@ -14,8 +14,8 @@ use gossip_protocol::{Cursor, StartAt};
 use super::Api;
 use super::page::{Page, Patience};
 use super::query::{DEFAULT_TIMEOUT, Query};
-use super::reading::{Selection, reader};
 use super::reply::{Refusal, Reply};
+use super::selection::{Selection, reader};
 use crate::api::WorkerState;
 use crate::cli::follow::cursor_format::{self, Hex, ReadState, Worker};
 
